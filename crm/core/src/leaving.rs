@@ -11,7 +11,7 @@ use crate::local_groups::LocalGroups;
 use crate::local_groups::shutdown::longest_stop;
 use crate::model::WITNESS;
 use crate::outbox::Outbox;
-use crate::planning::moves::planned_moves::holder;
+use crate::planning::served::holder;
 use crate::types::hashing::hash_by;
 use crate::types::id::{NodeId, RequestId};
 use crate::types::time::{Span, Time};

@@ -76,7 +76,7 @@ impl<'a> Progress<'a> {
     }
 
     pub(crate) fn choice(self, id: &GroupId) -> Option<&'a Choice> {
-        self.placement.groups.get(id)
+        self.placement.groups().get(id)
     }
 
     /// The last report of a reachable node.

@@ -11,7 +11,7 @@ use crate::data::packet::MINOR_LOWEST;
 use crate::data::record::{ConfigText, Record};
 use crate::model::{Cluster, Group, Newer, ResourceIndex, WITNESS};
 use crate::placement::removed_resources;
-use crate::planning::edits::config_change::check_change;
+use crate::planning::edits::check_change;
 use crate::types::id::{Digest, GroupId, NodeId, ResourceId};
 use crm_collections::SortedMap;
 

@@ -5,7 +5,8 @@ use crate::data::command::{Command, Outcome, refused};
 use crate::data::record::{Record, RestartStep, RollingRestart};
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
-use crate::planning::runs::rolling_restart::restart_order;
+use crate::planning::Scene;
+use crate::planning::runs::restart_order;
 
 /// `None` if the command is not about such a service.
 pub(super) fn command_for_service(
@@ -51,7 +52,7 @@ fn begin_restart(
     let (id, intents) = (&service.id, &next.intents);
     let refuse =
         |why: &str, hint: &str| Err(refused(format!("service {id} is not restarted: {why}"), hint));
-    let nodes = restart_order(view, local, service, next, cluster);
+    let nodes = restart_order(Scene { view, local, cluster }, service, next);
     if intents.maintenance.is_some() {
         return refuse("maintenance is on", "`crm maintenance off` first");
     } else if intents.in_maintenance(id) {

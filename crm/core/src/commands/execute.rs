@@ -19,7 +19,7 @@ use crate::model::{Cluster, WITNESS};
 use crate::outbox::Outbox;
 use crate::placement::{Refusal, why_not_move};
 use crate::planning::Planner;
-use crate::planning::runs::rollout::update_node;
+use crate::planning::runs::update_node;
 use crate::types::id::{GroupId, NodeId};
 use crate::under_way::Progress;
 
@@ -55,7 +55,7 @@ impl Commands {
 
         let interrupted = match view.env.config.as_deref() {
             Some(cluster) => {
-                let placement = planner.placement();
+                let placement = planner.last().placement();
                 let progress = Progress { view, local, record: next, cluster, placement };
                 self.hold_maintenance(progress, &origin, &command)?
             }
@@ -313,8 +313,9 @@ fn migrate(
         return Ok(format!("group {group} is already there"));
     }
 
-    let verdicts = planner.choice(&group).map(|it| it.verdicts.as_slice()).unwrap_or_default();
-    let situation = planner.situation(next, cluster);
+    let verdicts =
+        planner.last().choice(&group).map(|it| it.verdicts.as_slice()).unwrap_or_default();
+    let situation = planner.last().situation(next, cluster);
     let refusal = |node: &NodeId| why_not_move(situation.as_ref()?, &group, node);
     let hint = format!("`crm why {group}` shows every node");
     let target = match to {
@@ -331,7 +332,7 @@ fn migrate(
             let mut possible = Vec::from_iter(possible.map(|verdict| &verdict.node));
 
             // A group that is about to get a node leaves that one, as it would a moment later.
-            let chosen = planner.choice(&group).and_then(|choice| choice.node.as_ref());
+            let chosen = planner.last().choice(&group).and_then(|choice| choice.node.as_ref());
             possible.sort_by_key(|node| owner.is_none() && Some(*node) == chosen);
             let admitted = possible.iter().find(|node| refusal(node).is_none());
             let Some(&other) = admitted.or(possible.first()) else {

@@ -9,8 +9,8 @@ use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::planning::Planner;
-use crate::planning::moves::planned_moves::holder;
-use crate::planning::runs::reboot::{begin_step, dismiss};
+use crate::planning::runs::{begin_step, dismiss, why_indispensable};
+use crate::planning::served::holder;
 use crate::types::id::NodeId;
 
 pub(super) fn begin(
@@ -43,7 +43,9 @@ pub(super) fn begin(
     };
     let begins_with_cure = remaining.iter().any(is_sick);
     let mut judged = remaining.iter().filter(|node| !begins_with_cure || is_sick(node));
-    if let Some(why) = judged.find_map(|node| planner.why_indispensable(cluster, next, node)) {
+    if let Some(why) =
+        judged.find_map(|node| why_indispensable(planner.last(), cluster, next, node))
+    {
         return Err(refused(
             why,
             "see `crm why`; if it may be down meanwhile, run `crm stop` for it first",

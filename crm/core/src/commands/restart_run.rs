@@ -48,7 +48,7 @@ impl Commands {
         };
 
         let group = &GroupId::new(service.as_str());
-        let placement = planner.placement();
+        let placement = planner.last().placement();
         let progress = Progress { view, local, record: next, cluster, placement };
         match (Step { group, restart: &restart, ledger, servers, progress }).judge(&run) {
             Ok(Next::Order(command)) => {

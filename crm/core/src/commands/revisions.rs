@@ -9,8 +9,9 @@ use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Resource, ResourceIndex};
 use crate::placement::is_exclusive;
-use crate::planning::Planner;
-use crate::planning::edits::probation::{EditFailure, why_unserved};
+use crate::planning::edits::EditFailure;
+use crate::planning::served::why_unserved;
+use crate::planning::{Planner, Scene};
 use crate::types::id::{Digest, GroupId};
 use crm_collections::SortedSet;
 use crm_metadata::ClaimKind;
@@ -45,7 +46,7 @@ pub(super) fn apply_with_options(
     }
 
     if let Some(last) = history.last_mut() {
-        last.ran |= planner.all_groups_run(view, local, next, cluster);
+        last.ran |= planner.all_groups_run(Scene { view, local, cluster }, next);
         last.forced |= !is_changed;
     }
     next.revisions = history;
@@ -179,7 +180,8 @@ fn groups_to_watch(
     next: &Record,
     old: &Cluster,
 ) -> SortedSet<GroupId> {
-    let served = old.groups.iter().filter(|it| why_unserved(view, local, next, it).is_none());
+    let scene = Scene { view, local, cluster: old };
+    let served = old.groups.iter().filter(|it| why_unserved(scene, next, it).is_none());
     let mut groups = SortedSet::from_iter(served.map(|it| it.id.clone()));
     let Ok(new) = view.env.parser.parse(&next.config.text) else { return groups };
     if groups.iter().any(|id| new.group(id).is_none()) {

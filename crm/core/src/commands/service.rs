@@ -8,7 +8,7 @@ use crate::data::replication::{
 };
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Service};
-use crate::planning::databases::managed_services::forget_failures;
+use crate::planning::failures::forget_failures;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
 

@@ -8,7 +8,7 @@ use crate::data::packet::GroupPhase;
 use crate::data::reboot::RebootStep;
 use crate::data::record::Record;
 use crate::model::Cluster;
-use crate::planning::finish_plan;
+use crate::planning::{Scene, finish_plan};
 use crate::types::id::NodeId;
 use crate::types::time::Span;
 use crate::under_way::Progress;
@@ -68,8 +68,8 @@ impl Node {
     /// Makes the next record from commands, reports and placement, and proposes it if it differs.
     fn plan(&mut self) {
         let view = self.base.view();
-        let (Some(current), Some(term), Some(_)) =
-            (view.record(), view.coordinating(), &view.env.config)
+        let (Some(current), Some(term), Some(cluster)) =
+            (view.record(), view.coordinating(), view.env.config.clone())
         else {
             return;
         };
@@ -94,8 +94,8 @@ impl Node {
         }
         self.planner.plan_again_at(self.commands.held_commands_due(self.base.env.now));
 
-        if let Some(failure) = self.planner.watch_revision(self.base.view(), &self.local, &mut next)
-        {
+        let scene = Scene { view: self.base.view(), local: &self.local, cluster: &cluster };
+        if let Some(failure) = self.planner.watch_revision(scene, &mut next) {
             let event = revisions::revert(self.base.view(), &mut next, failure);
             self.outputs.extend(event.map(|it| Output::Event(it.into())));
         }
@@ -104,8 +104,8 @@ impl Node {
         if next.reboot.as_ref().is_some_and(|it| it.step != RebootStep::Failed && !it.is_dismissed)
         {
             let status = self.snapshot().status(self.base.env.now);
-            let event =
-                self.planner.advance_reboot(self.base.view(), &self.local, &status, &mut next);
+            let scene = Scene { view: self.base.view(), local: &self.local, cluster: &cluster };
+            let event = self.planner.advance_reboot(scene, &status, &mut next);
             self.outputs.extend(event.map(|it| Output::Event(it.into())));
         }
         if finish_plan(self.base.view(), &mut next) || !replies.is_empty() {
@@ -168,7 +168,7 @@ impl Node {
     }
 
     pub(super) fn progress<'a>(&'a self, record: &'a Record) -> Option<Progress<'a>> {
-        let (view, placement) = (self.base.view(), self.planner.placement());
+        let (view, placement) = (self.base.view(), self.planner.last().placement());
         let cluster = view.env.config.as_deref()?;
         Some(Progress { view, local: &self.local, record, cluster, placement })
     }
@@ -177,31 +177,16 @@ impl Node {
     /// not use that proof any more, so each is a call of its own.
     fn plan_grants(&mut self, next: &mut Record, cluster: &Cluster) {
         let survey = self.run(|node, out| {
-            node.planner.survey(node.base.view(), &node.local, next, cluster, out)
+            let scene = Scene { view: node.base.view(), local: &node.local, cluster };
+            node.planner.survey(scene, next, out)
         });
-
-        let placement = self.run(|node, out| {
-            node.planner.place_groups(
-                node.base.view(),
-                &node.local,
-                &node.readiness,
-                next,
-                cluster,
-                &survey,
-                out,
-            )
+        let placed = self.run(|node, out| {
+            let scene = Scene { view: node.base.view(), local: &node.local, cluster };
+            node.planner.place_groups(scene, &node.readiness, next, &survey, out)
         });
-
         self.run(|node, out| {
-            node.planner.change_grants(
-                node.base.view(),
-                &node.local,
-                next,
-                cluster,
-                survey,
-                placement,
-                out,
-            )
+            let scene = Scene { view: node.base.view(), local: &node.local, cluster };
+            node.planner.change_grants(scene, next, &survey, placed, out)
         });
     }
 

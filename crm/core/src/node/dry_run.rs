@@ -13,8 +13,8 @@ use crate::data::record::Record;
 use crate::data::status::event::{EventData, GrantChange};
 use crate::local_groups::{LocalGroups, is_pair};
 use crate::model::Fencing;
-use crate::planning::edits::probation::{SHORT_TRIAL, TRIAL};
 use crate::planning::finish_plan;
+use crate::planning::runs::{SHORT_TRIAL, TRIAL};
 use crate::preview::IdealCluster;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, RequestId};
@@ -98,12 +98,12 @@ impl Node {
                 next.intents.maintenance = intents.maintenance;
                 next.intents.maintained = intents.maintained;
             }
-            let checks_asked = self.planner.data_checks_asked();
+            let checks_asked = self.planner.checks_asked();
             self.plan_into(&mut next);
             // Votes move no group, and an observer would judge them wrongly.
             next.voters.clone_from(&record.voters);
             let has_changed = finish_plan(self.base.view(), &mut next)
-                || self.planner.data_checks_asked() != checks_asked
+                || self.planner.checks_asked() != checks_asked
                 || ideal.phases() != phases;
             self.note_stop_reasons(&mut stop_reasons);
             let has_changed = has_changed || ideal.add_new_nodes(&record, &cluster);

@@ -141,6 +141,7 @@ fn choice(
         is_unsettled: plan.under_way.is_some()
             || (has_restarts && scope.family.is_undecided(facts)),
         move_is_delayed: is_cleared_later && plan.under_way.is_some(),
+        awaits_prepare: false,
     }
 }
 

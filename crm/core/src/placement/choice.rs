@@ -5,12 +5,24 @@ use crate::data::status::{Reasons, Verdict};
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
 
-/// Every configured group, and where it should be.
+/// Every configured group, and where it should be. Only `holds.rs` changes an answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Placement {
-    pub groups: SortedMap<GroupId, Choice>,
-    /// The next placement needs these.
-    pub steps: Steps,
+    pub(super) groups: SortedMap<GroupId, Choice>,
+    pub(super) steps: Steps,
+}
+
+impl Placement {
+    #[must_use]
+    pub fn groups(&self) -> &SortedMap<GroupId, Choice> {
+        &self.groups
+    }
+
+    /// The steps under way, which the next placement needs.
+    #[must_use]
+    pub fn steps(&self) -> &Steps {
+        &self.steps
+    }
 }
 
 /// Where one group should be, and why.
@@ -43,4 +55,6 @@ pub struct Choice {
     pub is_unsettled: bool,
     /// It is to leave its owner, once its family rests or a check has ended.
     pub move_is_delayed: bool,
+    /// It is to leave its owner, once its `prepare` has ended.
+    pub awaits_prepare: bool,
 }

@@ -21,6 +21,7 @@ mod choice;
 mod facts;
 
 mod decision;
+mod holds;
 mod obstacle;
 mod preference;
 
@@ -53,6 +54,7 @@ mod answer;
 pub use admission::Refusal;
 pub use answer::place;
 pub use choice::{Choice, Placement};
+pub use holds::{Hold, Holds, Objection, Stay, apply_holds};
 pub use questions::{why_not_empty, why_not_move};
 pub use roles::is_exclusive;
 pub use situation::{FaultDuration, NeedsSituation, NodeSituation, Situation, StepCause, Steps};

@@ -5,24 +5,23 @@
 //! any more. The coordinator asks the nodes for a probe at once, and one that passes ends the wait
 //! after a failure.
 
-use super::moves::failback::longer_delays;
-use super::{Effect, Planner};
-use crate::consensus::View;
+use super::effect::Effect;
+use super::instructions::Instructions;
+use super::runs::Runs;
+use super::scene::Scene;
+use super::wake_up::WakeUp;
 use crate::data::packet::GroupPhase;
 use crate::data::record::{GrantState, Record, RestartStep};
 use crate::data::status::{NeedReport, NeedState, UnmetNeed};
-use crate::env::Env;
-use crate::local_groups::LocalGroups;
-use crate::model::{Cluster, Failback, Group};
+use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
-use crate::placement::{NeedsSituation, NodeSituation, Placement};
+use crate::placement::NodeSituation;
 use crate::rules::Rule;
 use crate::types::id::{CheckId, GroupId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
-use std::hash::Hash;
 
-/// Covers the way of a report, and the jitter of the nodes' timers.
+/// Covers the way of a report, and the jitter of the nodes' self.
 const MARGIN: Span = Span::millis(100);
 
 /// The reports of the online nodes on one need.
@@ -68,41 +67,41 @@ fn uplink_grace(cluster: &Cluster, group: &Group, need: &str) -> Span {
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct NeedTimers {
     /// The state of each need on each online node, and since when.
-    pub(crate) since: SortedMap<(String, NodeId), (NeedState, Time)>,
+    since: SortedMap<(String, NodeId), (NeedState, Time)>,
     /// The present requests for probes: see [`crate::data::packet::Leading::reprobe`].
-    pub(crate) reprobe: SortedMap<String, Time>,
-    /// Since when a node has been fit for a group with a `failback_delay`.
-    pub(crate) fit_since: SortedMap<(GroupId, NodeId), Time>,
+    reprobe: SortedMap<String, Time>,
 }
 
-impl Planner {
-    pub(crate) fn needs_situation(
+impl NeedTimers {
+    /// The open requests for probes, which go into each heartbeat.
+    pub(crate) fn requested_probes(&self) -> &SortedMap<String, Time> {
+        &self.reprobe
+    }
+
+    /// The needs that each node does not meet, for each group.
+    pub(crate) fn unmet_needs(
         &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
+        scene: Scene<'_>,
         next: &Record,
-        cluster: &Cluster,
         nodes: &SortedMap<NodeId, NodeSituation>,
+        runs: &Runs,
+        instructions: &Instructions,
+        wake_up: &mut WakeUp,
         out: &mut Outbox<Effect>,
-    ) -> NeedsSituation {
-        let (now, instructed) = (view.env.now, self.instructed);
+    ) -> SortedMap<GroupId, SortedMap<NodeId, Vec<UnmetNeed>>> {
+        let cluster = scene.cluster;
+        let (now, instructed) = (scene.now(), instructions.last());
         let mut reports: SortedMap<&str, Reports<'_>> = SortedMap::new();
         for need in cluster.groups.iter().flat_map(|group| &group.needs) {
-            reports
-                .entry(need)
-                .or_insert_with(|| reports_on(view, local, need, next, nodes, instructed));
+            reports.entry(need).or_insert_with(|| reports_on(scene, need, next, nodes, instructed));
         }
-        let node_reports = local.reports(view).into_iter();
+        let node_reports = scene.reports().into_iter();
         let reprobed: SortedMap<NodeId, SortedMap<String, Time>> =
             node_reports.map(|(node, report)| (node.clone(), report.reprobed.clone())).collect();
 
-        let mut situation = NeedsSituation {
-            longer_delays: longer_delays(next, cluster),
-            ..NeedsSituation::default()
-        };
-        let timers = &mut self.needs;
-        timers.note_states(&reports, now);
-        let (mut wake_ups, mut requests) = (Vec::new(), SortedMap::new());
+        let mut of_groups = SortedMap::new();
+        self.note_states(&reports, now);
+        let (mut due_times, mut requests) = (Vec::new(), SortedMap::new());
 
         for group in cluster.groups.iter().filter(|group| !group.needs.is_empty()) {
             let grant = next.grants.get(&group.id);
@@ -112,9 +111,9 @@ impl Planner {
                 let Some(reports) = reports.get(need.as_str()) else { continue };
                 let fails = reports.values().any(|report| report.state == NeedState::Failed);
                 let is_planned = next.intents.rolling.contains_key(&GroupId::new(need));
-                let request = timers.last_failure(need, reports);
+                let request = self.last_failure(need, reports);
                 let on_owner =
-                    held.and_then(|grant| timers.since.get(&(need.clone(), grant.owner.clone())));
+                    held.and_then(|grant| self.since.get(&(need.clone(), grant.owner.clone())));
                 let stays_until = match on_owner {
                     Some((_, since)) => *since + uplink_grace(cluster, group, need),
                     None => now,
@@ -126,14 +125,14 @@ impl Planner {
                     let skew = skew(cluster, need, has_reprobed);
                     let counts_at = match held {
                         Some(grant) if !is_planned => {
-                            timers.counts_at(need, node, &grant.owner, skew)
+                            self.counts_at(need, node, &grant.owner, skew)
                         }
                         _ => None,
                     };
                     let waits_until =
                         counts_at.map(|at| at.max(stays_until)).filter(|at| *at > now);
                     if let Some(until) = waits_until {
-                        wake_ups.push(until);
+                        due_times.push(until);
                         if skew.failure > Span::ZERO
                             && let Some(request) = request
                         {
@@ -163,139 +162,31 @@ impl Planner {
             {
                 for unmet in on_owner.iter_mut().filter(|unmet| unmet.state == NeedState::Failed) {
                     let id = GroupId::new(&unmet.need);
-                    let wait = self.rollouts.get(&id);
-                    let rollout_waits =
-                        wait.is_some_and(|wait| !wait.is_brief(view, local, next, &id, instructed));
-                    if is_coming_back(view, local, next, (&id, owner), rollout_waits) {
+                    let rollout_waits = runs.is_rollout_held_up(scene, next, &id, instructions);
+                    if is_coming_back(scene, next, (&id, owner), rollout_waits) {
                         unmet.state = NeedState::Pending;
-                        wake_ups.push(now + view.env.timing.keepalive);
+                        due_times.push(now + scene.view.env.timing.keepalive);
                     }
                 }
             }
             if Rule::NeedsAreHeeded.holds() {
-                situation.unmet.insert(group.id.clone(), unmet);
-            }
-        }
-
-        for ((id, node), since) in &timers.fit_since {
-            let Some(group) = cluster.group(id) else { continue };
-            if *since + situation.failback_delay(group, node) <= now {
-                situation.failback_due.insert((id.clone(), node.clone()));
+                of_groups.insert(group.id.clone(), unmet);
             }
         }
 
         self.request_probes(requests, out);
-        self.plan_again_at(wake_ups.into_iter().min());
-        situation
+        wake_up.at(due_times.into_iter().min());
+        of_groups
     }
 
     /// A new request does not wait for the next heartbeat.
     fn request_probes(&mut self, requests: SortedMap<String, Time>, out: &mut Outbox<Effect>) {
-        let before = std::mem::replace(&mut self.needs.reprobe, requests.clone());
+        let before = std::mem::replace(&mut self.reprobe, requests.clone());
         if requests.iter().any(|(need, request)| before.get(need) != Some(request)) {
             out.push(Effect::Reprobe(requests));
         }
     }
 
-    /// Notes since when each node has been fit for the groups that have a `failback_delay`.
-    pub(crate) fn time_failbacks(
-        &mut self,
-        env: &Env,
-        cluster: &Cluster,
-        needs: &NeedsSituation,
-        placement: &Placement,
-    ) {
-        let now = env.now;
-        let before = std::mem::take(&mut self.needs.fit_since);
-        let is_delayed = |group: &&Group| {
-            let has_longer = needs.longer_delays.keys().any(|(id, _)| *id == group.id);
-            group.failback == Failback::Auto && (group.failback_delay > Span::ZERO || has_longer)
-        };
-
-        let mut wake_ups = Vec::new();
-        for group in cluster.groups.iter().filter(is_delayed) {
-            let Some(choice) = placement.groups.get(&group.id) else { continue };
-            let first_unmet = |node: &NodeId| needs.unmet.get(&group.id)?.get(node)?.first();
-            for verdict in &choice.verdicts {
-                if !verdict.possible || first_unmet(&verdict.node).is_some() {
-                    continue;
-                }
-                let key = (group.id.clone(), verdict.node.clone());
-                let since = before.get(&key).copied().unwrap_or(now);
-                let due = since + needs.failback_delay(group, &verdict.node);
-                if due > now {
-                    wake_ups.push(due);
-                }
-                self.needs.fit_since.insert(key, since);
-            }
-        }
-        self.plan_again_at(wake_ups.into_iter().min());
-    }
-}
-
-/// Groups leave a node before its service restarts. If that is down already, a move gains nothing.
-fn is_coming_back(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &Record,
-    (id, node): (&GroupId, &NodeId),
-    rollout_waits: bool,
-) -> bool {
-    if next.intents.in_maintenance(id) || next.intents.stops(id) {
-        return false;
-    }
-    let phase = local.report_of(view, node).and_then(|report| report.needs.get(id.as_str())?.phase);
-    let is_down = phase.is_some_and(|phase| phase.is_stopped() || phase == GroupPhase::Starting);
-    match next.intents.rolling.get(id) {
-        Some(restart) => {
-            restart.nodes.first() == Some(node)
-                && (is_down || restart.step != RestartStep::MoveGroups)
-        }
-        // A new rollout begins with the copies that are down.
-        None => is_down && !rollout_waits && next.earlier_definition(id, node).is_some(),
-    }
-}
-
-/// What an operator has ordered counts before the nodes report it, because they carry it out a
-/// moment apart.
-fn reports_on<'a>(
-    view: View<'_>,
-    local: &LocalGroups,
-    need: &str,
-    next: &Record,
-    nodes: &'a SortedMap<NodeId, NodeSituation>,
-    instructed: Stamp,
-) -> Reports<'a> {
-    let (reports, id) = (local.reports(view), GroupId::new(need));
-    let failed = |reason: &str| NeedReport {
-        state: NeedState::Failed,
-        reason: reason.to_owned(),
-        ..NeedReport::default()
-    };
-
-    let restarted = next.intents.rolling.get(&id).and_then(|restart| restart.nodes.first());
-    let online = nodes.iter().filter(|(_, situation)| **situation == NodeSituation::Online);
-    let report_of = |node: &NodeId| {
-        if next.intents.stopped.contains(&id) {
-            failed("an operator stopped it")
-        } else if restarted == Some(node) {
-            failed("an operator restarts it")
-        } else {
-            let report = reports.get(node).and_then(|report| report.needs.get(need));
-            let mut report = report.cloned().unwrap_or_else(NeedReport::missing);
-            // The last edit or command may start the service, but this node does not know it yet.
-            let is_behind = reports.get(node).is_some_and(|report| report.applied < instructed);
-            let may_start = is_behind && !next.intents.in_maintenance(&id);
-            if may_start && report.phase == Some(GroupPhase::Stopped) {
-                report.state = NeedState::Pending;
-            }
-            report
-        }
-    };
-    online.map(|(node, _)| (node, report_of(node))).collect()
-}
-
-impl NeedTimers {
     fn note_states(&mut self, reports: &SortedMap<&str, Reports<'_>>, now: Time) {
         let before = std::mem::take(&mut self.since);
         for (need, reports) in reports {
@@ -327,4 +218,64 @@ impl NeedTimers {
             _ => None,
         }
     }
+}
+
+/// Groups leave a node before its service restarts. If that is down already, a move gains nothing.
+fn is_coming_back(
+    scene: Scene<'_>,
+    next: &Record,
+    (id, node): (&GroupId, &NodeId),
+    rollout_waits: bool,
+) -> bool {
+    if next.intents.in_maintenance(id) || next.intents.stops(id) {
+        return false;
+    }
+    let phase = scene.report_of(node).and_then(|report| report.needs.get(id.as_str())?.phase);
+    let is_down = phase.is_some_and(|phase| phase.is_stopped() || phase == GroupPhase::Starting);
+    match next.intents.rolling.get(id) {
+        Some(restart) => {
+            restart.nodes.first() == Some(node)
+                && (is_down || restart.step != RestartStep::MoveGroups)
+        }
+        // A new rollout begins with the copies that are down.
+        None => is_down && !rollout_waits && next.earlier_definition(id, node).is_some(),
+    }
+}
+
+/// What an operator has ordered counts before the nodes report it, because they carry it out a
+/// moment apart.
+fn reports_on<'a>(
+    scene: Scene<'_>,
+    need: &str,
+    next: &Record,
+    nodes: &'a SortedMap<NodeId, NodeSituation>,
+    instructed: Stamp,
+) -> Reports<'a> {
+    let (reports, id) = (scene.reports(), GroupId::new(need));
+    let failed = |reason: &str| NeedReport {
+        state: NeedState::Failed,
+        reason: reason.to_owned(),
+        ..NeedReport::default()
+    };
+
+    let restarted = next.intents.rolling.get(&id).and_then(|restart| restart.nodes.first());
+    let online = nodes.iter().filter(|(_, situation)| **situation == NodeSituation::Online);
+    let report_of = |node: &NodeId| {
+        if next.intents.stopped.contains(&id) {
+            failed("an operator stopped it")
+        } else if restarted == Some(node) {
+            failed("an operator restarts it")
+        } else {
+            let report = reports.get(node).and_then(|report| report.needs.get(need));
+            let mut report = report.cloned().unwrap_or_else(NeedReport::missing);
+            // The last edit or command may start the service, but this node does not know it yet.
+            let is_behind = reports.get(node).is_some_and(|report| report.applied < instructed);
+            let may_start = is_behind && !next.intents.in_maintenance(&id);
+            if may_start && report.phase == Some(GroupPhase::Stopped) {
+                report.state = NeedState::Pending;
+            }
+            report
+        }
+    };
+    online.map(|(node, _)| (node, report_of(node))).collect()
 }

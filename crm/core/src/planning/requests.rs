@@ -41,14 +41,14 @@ pub(crate) struct Question {
 }
 
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct DataChecks {
+pub(crate) struct Requests {
     last: CheckRequest,
     open: SortedMap<Question, CheckRequest>,
 }
 
-impl DataChecks {
-    pub(crate) fn new(epoch: Epoch) -> DataChecks {
-        DataChecks { last: CheckRequest { epoch, number: 0 }, open: SortedMap::new() }
+impl Requests {
+    pub(crate) fn new(epoch: Epoch) -> Requests {
+        Requests { last: CheckRequest { epoch, number: 0 }, open: SortedMap::new() }
     }
 
     pub(crate) fn asked(&self) -> u64 {

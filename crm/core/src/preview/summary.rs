@@ -6,7 +6,7 @@ use crate::data::record::Record;
 use crate::data::status::{NeedState, Reason};
 use crate::model::{Cluster, Group};
 use crate::planning::Planner;
-use crate::planning::edits::renames::pair_up;
+use crate::planning::edits::pair_up;
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::{SortedMap, SortedSet};
 
@@ -60,7 +60,7 @@ impl IdealCluster {
             });
             let stop_reason =
                 switchover.as_ref().or(self.log.follower_reasons.get(id)).or(stop_reasons.get(id));
-            let reason = match (effect, stop_reason, planner.choice(id)) {
+            let reason = match (effect, stop_reason, planner.last().choice(id)) {
                 _ if cluster.group(id).is_none() => "it is no longer configured".to_owned(),
                 (Impact::Moves | Impact::Restarts, Some(reason), _) => reason.clone(),
                 (Impact::Moves | Impact::Restarts, ..) if former_name.is_some() => {
@@ -159,7 +159,7 @@ impl IdealCluster {
         id: &GroupId,
         node: &NodeId,
     ) -> bool {
-        let mut reasons = planner.choice(id).into_iter().flat_map(|choice| &choice.reason.0);
+        let mut reasons = planner.last().choice(id).into_iter().flat_map(|choice| &choice.reason.0);
         let fails_back = reasons.any(|reason| matches!(reason, Reason::FailbackDelayed { .. }));
         let is_ordered = record.intents.stops(id)
             || record.intents.empties(node)

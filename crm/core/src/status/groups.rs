@@ -70,7 +70,7 @@ impl Snapshot<'_> {
             self.group_report(&grant.owner, id)
                 .filter(|said| !(said.phase.is_stopped() && self.may_have_started(grant)))
         });
-        let choice = self.planner.choice(id);
+        let choice = self.planner.last().choice(id);
         let elsewhere = self.phases_elsewhere(id, grant);
 
         let placed = choice.map(|choice| choice.reason.0.clone()).unwrap_or_default();
@@ -127,7 +127,7 @@ impl Snapshot<'_> {
         }
 
         let reasons = Reasons(reasons);
-        let decisions = self.planner.decisions(id);
+        let decisions = self.planner.moves().decisions(id);
         let failures = record.failures.get(id).cloned().unwrap_or_default();
         GroupStatus {
             check_fault: of_owner.as_ref().and_then(|report| report.check_fault.clone()),
@@ -142,7 +142,7 @@ impl Snapshot<'_> {
                 .collect(),
             change_waits: of_owner.as_ref().is_some_and(|it| it.held_edit().is_some()),
             starts_additions: of_owner.as_ref().is_some_and(|it| it.extended_from.is_some()),
-            connections_cut: self.planner.connections_cut(id),
+            connections_cut: self.planner.moves().connections_cut(id),
             data,
             readiness: self.readiness_of(spec, record, owner.as_ref()),
             move_fault: of_owner.as_ref().and_then(|report| report.move_fault.clone()),
@@ -170,13 +170,13 @@ impl Snapshot<'_> {
                 .map(|(node, failures)| (node.clone(), compat::failures_text(id, failures)))
                 .collect(),
             failure_details: failures,
-            failed_last: self.planner.failed_last(id),
+            failed_last: self.planner.failures().failed_last(id),
             stale_marks: record.stale_marks.get(id).cloned().unwrap_or_default(),
             elsewhere,
             resources: self.local.executor().resources(id),
             decisions: decisions.iter().map(compat::decision_text).collect(),
             decision_details: decisions,
-            tries_again_in: self.planner.retry_at(id).map(|at| at.since(now)),
+            tries_again_in: self.planner.failures().retry_at(id).map(|at| at.since(now)),
             follows: spec.follow.clone(),
             needs: spec.needs.clone(),
             unmet_needs,

@@ -16,7 +16,7 @@ use crate::fencing::Fences;
 use crate::local_groups::LocalGroups;
 use crate::maintenance::MaintenanceTimer;
 use crate::planning::Planner;
-use crate::planning::voters::tie_wait::fencing_times;
+use crate::planning::voters::fencing_times;
 use crate::readiness::assess::node_findings;
 use crate::readiness::schedule::ReadinessChecks;
 use crate::types::id::GroupId;
@@ -81,7 +81,7 @@ impl Snapshot<'_> {
             maintenance_left: self.maintenance.maintenance_left(self.view, now),
             maintained: self.maintenance.maintained(self.view, now),
             rollouts: self.rollout_statuses(),
-            reboot: record.and_then(|it| self.planner.reboot_status(it)),
+            reboot: record.and_then(|it| self.planner.runs().reboot_status(it)),
             last_reboot: record.and_then(|it| it.reboot.clone()).filter(|run| run.is_dismissed),
             under_way: self.under_way().unwrap_or_default(),
             interrupted: record.map(|it| it.intents.interrupted.clone()).unwrap_or_default(),
@@ -106,7 +106,7 @@ impl Snapshot<'_> {
 
     /// Only the coordinator knows that.
     fn under_way(&self) -> Option<SortedSet<GroupId>> {
-        let (view, local, placement) = (self.view, self.local, self.planner.placement());
+        let (view, local, placement) = (self.view, self.local, self.planner.last().placement());
         let (record, cluster) = view.record().zip(view.env.config.as_deref())?;
         view.leads().then(|| Progress { view, local, record, cluster, placement }.under_way())
     }

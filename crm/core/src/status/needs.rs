@@ -25,7 +25,7 @@ impl Snapshot<'_> {
         });
         let statuses = services.filter(|(_, nodes)| !nodes.is_empty()).map(|(id, nodes)| {
             let outdated = nodes.into_iter().cloned().collect();
-            let waits_for = self.planner.rollout_waits_for(id);
+            let waits_for = self.planner.runs().rollout_waits_for(id);
             let report = waits_for.as_ref().and_then(|node| self.local.report_of(self.view, node));
             let refusal = report.and_then(|report| report.refused_restart(id)).cloned();
             (id.clone(), RolloutStatus { outdated, waits_for, refusal, failure: None })

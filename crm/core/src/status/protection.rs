@@ -5,7 +5,8 @@ use crate::data::guard::{NotEarly, TakeoverTime};
 use crate::data::record::Record;
 use crate::data::status::{NodeState, Protection, Status, Warning};
 use crate::model::{Fencing, Group};
-use crate::planning::copies::early_takeover::valid_guard;
+use crate::planning::Scene;
+use crate::planning::copies::valid_guard;
 use crate::types::time::{Span, whole};
 
 impl Snapshot<'_> {
@@ -34,7 +35,8 @@ impl Snapshot<'_> {
             record.voters.contains_key(owner) && view.members.is_reachable(view.env, owner);
         let lacks_vote = view.spare_votes() < Some(usize::from(counts_owner));
 
-        let not_early = valid_guard(view, self.local, record, &group.id).err();
+        let scene = Scene { view, local: self.local, cluster: view.env.config.as_deref()? };
+        let not_early = valid_guard(scene, record, &group.id).err();
         let not_early = not_early.or(lacks_vote.then_some(NotEarly::NoSpareVote));
         let timing = view.env.timing;
         let after = match not_early {

@@ -125,7 +125,7 @@ impl World {
                     roles.insert(words[2].into(), words[3].to_owned());
                 }
                 // The lines so far are the situation of the previous placement.
-                "later" => world.steps = world.place().steps,
+                "later" => world.steps = world.place().steps().clone(),
                 // Without a list of nodes, it had failed on all.
                 "retried" => {
                     let nodes = match words.get(2) {
@@ -287,8 +287,8 @@ impl World {
 
     /// Carries the choices out at once, as if every stop and start succeeded.
     fn follow_placement(&mut self, placement: &Placement) {
-        self.steps = placement.steps.clone();
-        for (group, choice) in &placement.groups {
+        self.steps = placement.steps().clone().clone();
+        for (group, choice) in placement.groups() {
             match &choice.node {
                 _ if choice.stops_after.is_some() => {}
                 Some(node) if !choice.wait => {
@@ -340,7 +340,7 @@ fn resource(observe_everywhere: bool, stateless: bool) -> Resource {
 
 fn draw(placement: &Placement) -> String {
     let mut text = String::new();
-    for (group, choice) in &placement.groups {
+    for (group, choice) in placement.groups() {
         let node = choice.node.as_ref().map_or("nowhere", NodeId::as_str);
         let wait = if choice.wait { " (waits)" } else { "" };
         writeln!(text, "{group}: {node}{wait}: {}", choice.reason).expect("a string");
@@ -414,7 +414,7 @@ fn runs_with_chain_stops_at_a_failed_member() {
          group app with=db
          fail app a start it crashed",
     );
-    let groups = world.place().groups;
+    let groups = world.place().groups().clone();
     let placed = ["db", "app", "web"].map(|group| groups[&group.into()].node.is_some());
     assert_eq!(placed, [true, false, false]);
 }

@@ -96,7 +96,7 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
             let begin = Instant::now();
             let placement = place(&situation);
             let took = begin.elapsed();
-            assert_eq!(placement.groups.len(), GROUPS);
+            assert_eq!(placement.groups().len(), GROUPS);
             took
         })
         .collect();

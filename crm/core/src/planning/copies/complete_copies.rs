@@ -8,12 +8,12 @@ use crate::consensus::View;
 use crate::data::record::{COMPLETE_COPIES_MINOR, Record};
 use crate::data::stale_mark::MarkKind;
 use crate::data::status::event::EventData;
-use crate::local_groups::LocalGroups;
 use crate::membership::peer::ProofBy;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::placement::NodeSituation;
-use crate::planning::Effect;
+use crate::planning::effect::Effect;
+use crate::planning::scene::Scene;
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
 
@@ -27,22 +27,21 @@ enum OwnCopy {
 }
 
 pub(crate) fn update_complete_copies(
-    view: View<'_>,
-    local: &LocalGroups,
+    scene: Scene<'_>,
     next: &mut Record,
-    cluster: &Cluster,
     nodes: &SortedMap<NodeId, NodeSituation>,
     out: &mut Outbox<Effect>,
 ) {
     // A node that an operator has confirmed dead may have given grants that this record lacks.
-    let mut proofs = view.peers().values().filter_map(|peer| peer.proof.as_ref());
+    let mut proofs = scene.view.peers().values().filter_map(|peer| peer.proof.as_ref());
     if proofs.any(|proof| proof.by == ProofBy::Operator) {
         next.complete_copies.clear();
         return;
     }
 
-    let may_add = view.all_understand(COMPLETE_COPIES_MINOR);
-    let groups = cluster.replicated_groups().filter(|it| cluster.managed_by(&it.id).is_none());
+    let may_add = scene.view.all_understand(COMPLETE_COPIES_MINOR);
+    let groups =
+        scene.cluster.replicated_groups().filter(|it| scene.cluster.managed_by(&it.id).is_none());
     for group in groups {
         let id = &group.id;
         if may_be_written(next, id) {
@@ -53,13 +52,13 @@ pub(crate) fn update_complete_copies(
         complete.retain(|node| !next.is_stale(id, node));
         for (node, _) in nodes.iter().filter(|(_, it)| **it == NodeSituation::Online) {
             let is_leaving = next.intents.leaving.contains(node);
-            match own_copy(view, local, node, id) {
+            match own_copy(scene, node, id) {
                 Some(OwnCopy::Eligible) if is_leaving && may_add && !next.is_stale(id, node) => {
                     complete.insert(node.clone());
                 }
                 Some(OwnCopy::Eligible | OwnCopy::Incomplete) => drop(complete.remove(node)),
                 Some(OwnCopy::Unverified) if complete.contains(node) && !is_leaving => {
-                    mark_absent_copies(next, cluster, group, node, nodes, out);
+                    mark_absent_copies(next, scene.cluster, group, node, nodes, out);
                 }
                 Some(OwnCopy::Unverified) | None => {}
             }
@@ -85,16 +84,12 @@ fn may_be_written(record: &Record, group: &GroupId) -> bool {
         || record.intents.in_maintenance(group)
 }
 
-fn own_copy(
-    view: View<'_>,
-    local: &LocalGroups,
-    node: &NodeId,
-    group: &GroupId,
-) -> Option<OwnCopy> {
-    if local.data_of(view, node, group)?.incomplete || view.members.went_back(view.env, node) {
+fn own_copy(scene: Scene<'_>, node: &NodeId, group: &GroupId) -> Option<OwnCopy> {
+    if scene.data_of(node, group)?.incomplete || scene.view.members.went_back(scene.view.env, node)
+    {
         return Some(OwnCopy::Incomplete);
     }
-    let is_eligible = local.last_report(view, node)?.eligible.get(group)?.eligible?;
+    let is_eligible = scene.last_report(node)?.eligible.get(group)?.eligible?;
     Some(if is_eligible { OwnCopy::Eligible } else { OwnCopy::Unverified })
 }
 

@@ -5,55 +5,45 @@
 use crate::consensus::View;
 use crate::data::guard::{Guard, GuardState, NotEarly};
 use crate::data::record::Record;
-use crate::local_groups::LocalGroups;
-use crate::planning::Planner;
+use crate::planning::scene::Scene;
+use crate::planning::wake_up::WakeUp;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
 use crm_collections::SortedSet;
 
-impl Planner {
-    /// The groups that their standbys may take now.
-    pub(crate) fn due_takeovers(
-        &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
-        next: &Record,
-    ) -> SortedSet<GroupId> {
-        let times = next.guards.values().filter_map(|guard| pause_ends(view, &guard.owner));
-        // A witness store that confirms this coordinator again does not cause a new plan.
-        let retry =
-            (!view.reaches_a_quorum(next)).then(|| view.env.now + view.env.timing.keepalive);
-        self.plan_again_at(
-            times.filter_map(|at| if at > view.env.now { Some(at) } else { retry }).min(),
-        );
+/// The groups that their standbys may take now.
+pub(crate) fn due_takeovers(
+    scene: Scene<'_>,
+    next: &Record,
+    wake_up: &mut WakeUp,
+) -> SortedSet<GroupId> {
+    let times = next.guards.values().filter_map(|guard| pause_ends(scene.view, &guard.owner));
+    // A witness store that confirms this coordinator again does not cause a new plan.
+    let retry =
+        (!scene.view.reaches_a_quorum(next)).then(|| scene.now() + scene.view.env.timing.keepalive);
+    wake_up.at(times.filter_map(|at| if at > scene.now() { Some(at) } else { retry }).min());
 
-        let groups = next.guards.keys();
-        groups
-            .filter(|group| early_successor(view, local, next, group).is_some())
-            .cloned()
-            .collect()
-    }
+    let groups = next.guards.keys();
+    groups.filter(|group| early_successor(scene, next, group).is_some()).cloned().collect()
 }
 
 /// The node that may take the group from its silent owner now.
 pub(crate) fn early_successor<'a>(
-    view: View<'_>,
-    local: &LocalGroups,
+    scene: Scene<'_>,
     next: &'a Record,
     group: &GroupId,
 ) -> Option<&'a NodeId> {
-    let guard = valid_guard(view, local, next, group).ok()?;
-    let is_due = view.env.now >= pause_ends(view, &guard.owner)?;
+    let guard = valid_guard(scene, next, group).ok()?;
+    let is_due = scene.now() >= pause_ends(scene.view, &guard.owner)?;
 
     // A coordinator outlives its quorum by a lease. Its takeover would be logged, but not committed.
-    (is_due && view.reaches_a_quorum(next)).then_some(&guard.standby)
+    (is_due && scene.view.reaches_a_quorum(next)).then_some(&guard.standby)
 }
 
 /// The entry that allows an early takeover, or why there is none.
 pub(crate) fn valid_guard<'a>(
-    view: View<'_>,
-    local: &LocalGroups,
+    scene: Scene<'_>,
     record: &'a Record,
     group: &GroupId,
 ) -> Result<&'a Guard, NotEarly> {
@@ -67,7 +57,7 @@ pub(crate) fn valid_guard<'a>(
         record.owner(group).and_then(|it| record.armed.get(it)).ok_or(NotEarly::NotArmed)?;
 
     let guard = record.guards.get(group).ok_or(NotEarly::Standby)?;
-    let reported = generation_of(view, local, &guard.standby, group).ok_or(NotEarly::Standby)?;
+    let reported = generation_of(scene, &guard.standby, group).ok_or(NotEarly::Standby)?;
     let is_same = guard.copy.generation() == Some(reported) || !Rule::GuardNamesGeneration.holds();
     let is_confirmed =
         guard.state == GuardState::Confirmed(armed.run) || !Rule::EarlyTakeoverNeedsGuard.holds();
@@ -79,14 +69,13 @@ pub(crate) fn valid_guard<'a>(
 }
 
 /// What a reachable node reports of its own copy.
-pub(crate) fn generation_of<'a>(
-    view: View<'a>,
-    local: &'a LocalGroups,
+pub(super) fn generation_of<'a>(
+    scene: Scene<'a>,
     node: &NodeId,
     group: &GroupId,
 ) -> Option<&'a str> {
-    let data = local.data_of(view, node, group)?;
-    data.generation.as_deref().filter(|_| view.members.is_reachable(view.env, node))
+    let data = scene.data_of(node, group)?;
+    data.generation.as_deref().filter(|_| scene.is_reachable(node))
 }
 
 /// When a lost node has been silent for the dead time and the tolerated pause (R40). `None` if it

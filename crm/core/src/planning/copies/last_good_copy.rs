@@ -5,27 +5,20 @@
 //! places the group again, and may then use that node. All other obstacles still apply, so the rule
 //! never starts a stale copy. `shutdown_wait` decides for how long a shutdown can afford this.
 
+use super::Kept;
 use super::shutdown_wait::ShutdownWaits;
+use super::successors::{groups_with_copies, possible_successors, stays_for_copy};
 use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
-use crate::data::status::{Reason, Reasons};
-use crate::model::{Cluster, Group, SyncMode};
+use crate::model::Group;
 use crate::placement::{NodeSituation, Placement};
-use crate::planning::moves::move_checks::serving_node;
-use crate::planning::moves::placement_input::Survey;
-use crate::planning::moves::planned_moves::{Scene, holder};
+use crate::planning::scene::Scene;
+use crate::planning::served::{holder, serving_node};
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
 
-/// A node that may run a group although it is to be emptied, and why.
-#[derive(Clone)]
-pub(crate) struct Kept {
-    pub(crate) node: NodeId,
-    pub(crate) reason: Reasons,
-}
-
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct LastGoodCopies {
+pub(super) struct LastGoodCopies {
     /// The node in standby that each group is leaving, until the group runs on another node.
     origins: SortedMap<GroupId, NodeId>,
 }
@@ -37,30 +30,31 @@ impl LastGoodCopies {
         &mut self,
         scene: Scene<'_>,
         next: &Record,
-        survey: &Survey,
+        nodes: &SortedMap<NodeId, NodeSituation>,
+        to_reboot: &SortedMap<NodeId, String>,
         shutdowns: &ShutdownWaits,
         placement: &Placement,
     ) -> SortedMap<GroupId, Kept> {
         self.note_origins(scene, next);
         let is_unplaced =
-            |id: &GroupId| placement.groups.get(id).is_some_and(|it| it.node.is_none());
+            |id: &GroupId| placement.groups().get(id).is_some_and(|it| it.node.is_none());
 
         let mut kept = SortedMap::new();
         for group in groups_with_copies(scene.cluster, next).filter(|it| is_unplaced(&it.id)) {
             let found = self
-                .node_in_standby(scene, next, survey, group)
+                .node_in_standby(scene, next, to_reboot, group)
                 .or_else(|| shutdowns.waiting_owner(scene, next, placement, &group.id));
             let Some((node, successor)) = found else { continue };
-            if survey.nodes.get(node) != Some(&NodeSituation::Online) {
+            if nodes.get(node) != Some(&NodeSituation::Online) {
                 continue;
             }
 
-            let reason = stays_for_copy(scene, node, &group.id, successor);
+            let cause = stays_for_copy(scene, node, &group.id, successor);
             for tied in scene.cluster.tied_to_with_followers(&group.id) {
                 // A node that shuts down starts nothing.
                 let may_start = is_unplaced(tied) && !next.intents.leaving.contains(node);
                 if holder(next, tied) == Some(node) || may_start {
-                    let entry = Kept { node: node.clone(), reason: reason.clone() };
+                    let entry = Kept { node: node.clone(), cause: cause.clone() };
                     kept.entry(tied.clone()).or_insert(entry);
                 }
             }
@@ -73,7 +67,7 @@ impl LastGoodCopies {
         for group in groups_with_copies(scene.cluster, next) {
             let id = &group.id;
             let is_in_standby = |node: &&NodeId| next.intents.standby.contains(*node);
-            let has_arrived = serving_node(scene.view, scene.local, next, id).is_some();
+            let has_arrived = serving_node(scene, next, id).is_some();
             let earlier = before.get(id).filter(|_| !has_arrived);
 
             let origin = holder(next, id).filter(is_in_standby).or(earlier.filter(is_in_standby));
@@ -93,53 +87,17 @@ impl LastGoodCopies {
         &'a self,
         scene: Scene<'a>,
         next: &'a Record,
-        survey: &Survey,
+        to_reboot: &SortedMap<NodeId, String>,
         group: &'a Group,
     ) -> Option<(&'a NodeId, &'a NodeId)> {
         let id = &group.id;
         let node = self.origins.get(id).or_else(|| last_writer(scene, next, group))?;
-        let may_run = holder(next, id) == Some(node) || !survey.to_reboot.contains_key(node);
+        let may_run = holder(next, id) == Some(node) || !to_reboot.contains_key(node);
         if !may_run || !next.intents.standby.contains(node) || next.intents.leaving.contains(node) {
             return None;
         }
         Some((node, awaited_node(scene, next, group, node)?))
     }
-}
-
-/// The groups with a copy of their data on each node, unless an operator has stopped them.
-pub(crate) fn groups_with_copies<'a>(
-    cluster: &'a Cluster,
-    record: &Record,
-) -> impl Iterator<Item = &'a Group> {
-    let groups = cluster.groups.iter().filter(|group| cluster.has_data_copies(group));
-    groups.filter(|group| !record.intents.stops(&group.id))
-}
-
-/// The other nodes that could run the group if they were present, and their copies up to date.
-pub(crate) fn possible_successors<'a>(
-    Scene { view, local, cluster }: Scene<'a>,
-    next: &Record,
-    group: &Group,
-    owner: &NodeId,
-) -> Vec<&'a NodeId> {
-    let has_copy = |node: &NodeId| match cluster.managed_by(&group.id) {
-        Some(service) => {
-            let policy = &service.policy;
-            service.nodes.contains(node)
-                && !policy.never_promote.contains(node)
-                && (service.sync == SyncMode::Off || !policy.asynchronous.contains(node))
-        }
-        None => {
-            let peers = local.data_of(view, owner, &group.id).map(|data| &data.peers);
-            peers.is_none_or(|peers| peers.is_empty() || peers.contains_key(node))
-                || next.is_stale(&group.id, node)
-        }
-    };
-
-    let others = cluster.nodes.iter().map(|node| &node.id).filter(|node| *node != owner);
-    let permitted = others
-        .filter(|node| group.may_run_on(node) && cluster.service_missing_on(group, node).is_none());
-    permitted.filter(|node| has_copy(node)).collect()
 }
 
 /// The node for which an owner in standby waits. There is none if an operator has put all of the
@@ -157,7 +115,7 @@ fn awaited_node<'a>(
     let mut nodes = possible_successors(scene, next, group, owner);
     nodes.retain(|node| !is_set_aside(node) || !is_set_aside(owner));
 
-    let is_away = |node: &NodeId| !scene.view.members.is_reachable(scene.view.env, node);
+    let is_away = |node: &NodeId| !scene.is_reachable(node);
     nodes.into_iter().min_by_key(|node| (is_set_aside(node), is_away(node)))
 }
 
@@ -175,7 +133,7 @@ fn last_writer<'a>(scene: Scene<'a>, next: &'a Record, group: &Group) -> Option<
     let marks = next.stale_marks.get(&group.id)?;
     let (behind, _) = marks.iter().find(|(_, mark)| MarkKind::of(mark) == MarkKind::Behind)?;
     let is_unusable = |node: &NodeId| {
-        let report = scene.local.last_report(scene.view, node);
+        let report = scene.last_report(node);
         let answer = report.and_then(|report| report.eligible.get(&group.id));
         marks.contains_key(node) || answer.is_some_and(|answer| answer.eligible == Some(false))
     };
@@ -185,21 +143,4 @@ fn last_writer<'a>(scene: Scene<'a>, next: &'a Record, group: &Group) -> Option<
         [only] => Some(only),
         _ => None,
     }
-}
-
-/// Why a group stays on its owner, for the status.
-pub(crate) fn stays_for_copy(
-    Scene { view, cluster, .. }: Scene<'_>,
-    owner: &NodeId,
-    group: &GroupId,
-    to: &NodeId,
-) -> Reasons {
-    let until = if !view.members.is_reachable(view.env, to) {
-        format!("{to} is back and its copy of {group} has caught up")
-    } else if cluster.managed_by(group).is_some() {
-        format!("the standby of {group} on {to} has caught up")
-    } else {
-        format!("the copy of {group} on {to} is confirmed to be up to date")
-    };
-    Reasons(vec![Reason::Other { text: format!("it stays on {owner} until {until}") }])
 }

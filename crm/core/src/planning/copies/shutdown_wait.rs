@@ -3,7 +3,8 @@
 //! It waits for a copy whose node is present and stays, while that copy makes progress. The owner
 //! limits the whole wait by its own clock (`leaving.rs`), so a new coordinator cannot prolong it.
 
-use super::last_good_copy::{groups_with_copies, possible_successors};
+use super::Kept;
+use super::successors::{groups_with_copies, possible_successors};
 use crate::data::record::Record;
 use crate::data::replication::{Server, SyncState};
 use crate::data::status::Obstacle;
@@ -11,9 +12,9 @@ use crate::data::status::event::EventData;
 use crate::model::Group;
 use crate::outbox::Outbox;
 use crate::placement::Placement;
-use crate::planning::Effect;
-use crate::planning::moves::move_checks::serving_node;
-use crate::planning::moves::planned_moves::Scene;
+use crate::planning::effect::Effect;
+use crate::planning::scene::Scene;
+use crate::planning::served::serving_node;
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
@@ -39,17 +40,16 @@ struct Wait {
 
 impl ShutdownWaits {
     pub(crate) fn update(&mut self, scene: Scene<'_>, next: &Record) {
-        let Scene { view, local, cluster } = scene;
-        let (before, now) = (std::mem::take(&mut self.copies), view.env.now);
+        let (before, now) = (std::mem::take(&mut self.copies), scene.now());
 
-        for group in groups_with_copies(cluster, next) {
-            let owner = serving_node(view, local, next, &group.id);
+        for group in groups_with_copies(scene.cluster, next) {
+            let owner = serving_node(scene, next, &group.id);
             let Some(owner) = owner.filter(|owner| next.intents.leaving.contains(*owner)) else {
                 continue;
             };
-            let can_wait = local.last_report(view, owner).is_some_and(|it| it.waits_for_copies);
+            let can_wait = scene.last_report(owner).is_some_and(|it| it.waits_for_copies);
             let has_request = |record: &&Record| record.intents.leaving.contains(owner);
-            let since = view.record().filter(has_request).unwrap_or(next).stamp;
+            let since = scene.view.record().filter(has_request).unwrap_or(next).stamp;
 
             let nodes = possible_successors(scene, next, group, owner).into_iter();
             for node in nodes.filter(|node| is_staying(scene, next, node)) {
@@ -79,19 +79,19 @@ impl ShutdownWaits {
     }
 
     /// Whether the group's owner has waited for the copy on this node in vain.
-    pub(crate) fn has_given_up(&self, group: &GroupId, node: &NodeId) -> bool {
+    pub(super) fn has_given_up(&self, group: &GroupId, node: &NodeId) -> bool {
         self.copies.get(&(group.clone(), node.clone())).is_some_and(|wait| wait.until.is_none())
     }
 
     /// The owner of a group without a place, and a node that only has to catch up to take it.
-    pub(crate) fn waiting_owner<'a>(
+    pub(super) fn waiting_owner<'a>(
         &self,
         scene: Scene<'_>,
         next: &'a Record,
         placement: &'a Placement,
         group: &GroupId,
     ) -> Option<(&'a NodeId, &'a NodeId)> {
-        let verdicts = placement.groups.get(group)?.verdicts.iter();
+        let verdicts = placement.groups().get(group)?.verdicts.iter();
         let exclusion = verdicts.filter_map(|verdict| verdict.exclusion.as_ref()).find(|it| {
             self.awaited_since(group, &it.node).is_some()
                 && may_catch_up(scene, next, group, &it.node, &it.obstacle)
@@ -100,13 +100,9 @@ impl ShutdownWaits {
     }
 
     /// Logs once why a shutdown takes longer than usual. `kept` has the groups that wait.
-    pub(crate) fn log_waits(
-        &mut self,
-        kept: &SortedMap<GroupId, NodeId>,
-        out: &mut Outbox<Effect>,
-    ) {
+    pub(super) fn log_waits(&mut self, kept: &SortedMap<GroupId, Kept>, out: &mut Outbox<Effect>) {
         for ((group, node), wait) in &mut self.copies {
-            if let Some(owner) = kept.get(group)
+            if let Some(Kept { node: owner, .. }) = kept.get(group)
                 && wait.until.is_some()
                 && !std::mem::replace(&mut wait.is_logged, true)
             {
@@ -118,11 +114,11 @@ impl ShutdownWaits {
 }
 
 /// When a UPS shuts the whole site down, no node waits for another.
-fn is_staying(Scene { view, local, .. }: Scene<'_>, next: &Record, node: &NodeId) -> bool {
-    view.members.is_reachable(view.env, node)
-        && !view.is_refused_by(node)
+fn is_staying(scene: Scene<'_>, next: &Record, node: &NodeId) -> bool {
+    scene.is_reachable(node)
+        && !scene.view.is_refused_by(node)
         && !next.intents.empties(node)
-        && !local.report_of(view, node).is_some_and(|report| report.leaving)
+        && !scene.report_of(node).is_some_and(|report| report.leaving)
 }
 
 /// Progress shows only in status checks, which may be rare.
@@ -132,17 +128,16 @@ fn longest_stall(group: &Group) -> Span {
 
 /// A number that changes while the copy on `node` catches up.
 fn progress(scene: Scene<'_>, group: &Group, owner: &NodeId, node: &NodeId) -> Option<u64> {
-    let Scene { view, local, cluster } = scene;
-    let figures: Vec<Option<u64>> = match cluster.managed_by(&group.id) {
+    let figures: Vec<Option<u64>> = match scene.cluster.managed_by(&group.id) {
         Some(service) => {
-            let stream = local.copy_on(view, service, owner).and_then(|it| it.standbys.get(node));
-            let standby = local.copy_on(view, service, node);
+            let stream = scene.copy_on(service, owner).and_then(|it| it.standbys.get(node));
+            let standby = scene.copy_on(service, node);
             let positions = standby.into_iter().flat_map(|copy| [copy.position, copy.end]);
             let positions = positions.map(|position| Some(position?.0));
             positions.chain([stream.map(|stream| stream.copied)]).collect()
         }
         None => {
-            let resyncs = local.data_of(view, owner, &group.id)?.resyncs.values();
+            let resyncs = scene.data_of(owner, &group.id)?.resyncs.values();
             resyncs.map(|resync| resync.left_bytes.or(resync.done_per_mille)).collect()
         }
     };
@@ -151,7 +146,7 @@ fn progress(scene: Scene<'_>, group: &Group, owner: &NodeId, node: &NodeId) -> O
 
 /// Whether the obstacle can end when the copy has caught up.
 fn may_catch_up(
-    Scene { view, local, cluster }: Scene<'_>,
+    scene: Scene<'_>,
     next: &Record,
     group: &GroupId,
     node: &NodeId,
@@ -166,11 +161,11 @@ fn may_catch_up(
             | Obstacle::EligibilityUnknown { .. }
             | Obstacle::EligibilityNotReported
     );
-    let Some(service) = cluster.managed_by(group) else { return is_about_data };
+    let Some(service) = scene.cluster.managed_by(group) else { return is_about_data };
 
     let state = next.ledgers.get(&service.id).and_then(|ledger| ledger.standing(node));
     let counts = matches!(state, Some(SyncState::InSync | SyncState::Near));
-    let is_hopeless = local.copy_on(view, service, node).is_some_and(|copy| {
+    let is_hopeless = scene.copy_on(service, node).is_some_and(|copy| {
         let cannot_start = copy.server == Server::Stopped && copy.problem.is_some();
         let has_caught_up = counts && copy.staleness(service).is_none();
         cannot_start || has_caught_up

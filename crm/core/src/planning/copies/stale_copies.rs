@@ -1,50 +1,45 @@
 //! R33: marks a copy as stale when the owner writes without it, removes the mark after the resync,
 //! and delays a planned move until the owner has confirmed that the target has every write.
 
-use super::last_good_copy::stays_for_copy;
-use crate::consensus::View;
-use crate::data::data_report::{DataReport, PeerCopy};
+use super::Copies;
+use super::successors::stays_for_copy;
+use crate::data::data_report::PeerCopy;
 use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
 use crate::data::status::event::EventData;
-use crate::env::Env;
-use crate::local_groups::LocalGroups;
-use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::placement::{NodeSituation, Placement};
-use crate::planning::moves::move_checks::{Delay, serving_node};
-use crate::planning::moves::planned_moves::Scene;
+use crate::placement::{Hold, Holds, NodeSituation, Placement};
+use crate::planning::effect::Effect;
 use crate::planning::requests::{Purpose, Question};
-use crate::planning::{Effect, Planner};
+use crate::planning::scene::Scene;
+use crate::planning::served::serving_node;
 use crate::types::id::NodeId;
 use crm_collections::{SortedMap, SortedSet};
 
-impl Planner {
+impl Copies {
     /// Removes the marks of the copies that a new check has found current. The owner makes that
     /// check, or any node without a mark if there is no owner. Returns the checks that are needed.
     pub(crate) fn unmark_current_copies(
-        &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
+        &self,
+        scene: Scene<'_>,
         next: &mut Record,
-        cluster: &Cluster,
         out: &mut Outbox<Effect>,
     ) -> Vec<Question> {
         let (mut questions, mut current) = (Vec::new(), SortedSet::new());
         for (group, marks) in &next.stale_marks {
             let may_confirm = |node: &&NodeId| {
                 !marks.contains_key(*node)
-                    && !view.members.went_back(view.env, node)
+                    && !scene.view.members.went_back(scene.view.env, node)
                     && next.owner(group).is_none_or(|owner| owner == *node)
             };
-            for asked in cluster.nodes.iter().map(|node| &node.id).filter(may_confirm) {
-                let Some(data) = local.data_of(view, asked, group) else { continue };
+            for asked in scene.cluster.nodes.iter().map(|node| &node.id).filter(may_confirm) {
+                let Some(data) = scene.data_of(asked, group) else { continue };
                 let behind =
                     marks.iter().filter(|(_, mark)| MarkKind::of(mark) == MarkKind::Behind);
                 for (node, mark) in behind.filter(|(node, _)| data.is_current(node)) {
                     let purpose = Purpose::Unmark { node: node.clone(), mark: mark.clone() };
                     let question = Question { asked: asked.clone(), group: group.clone(), purpose };
-                    if self.is_answered(&question, data) {
+                    if self.data_checks.is_answered(&question, data.answers) {
                         current.insert((group.clone(), node.clone()));
                     } else {
                         questions.push(question);
@@ -67,12 +62,11 @@ impl Planner {
         next: &Record,
         nodes: &SortedMap<NodeId, NodeSituation>,
         placement: &Placement,
-    ) -> (Vec<Question>, Vec<Delay>) {
-        let Scene { view, local, .. } = scene;
-        let (mut questions, mut delayed) = (Vec::new(), Vec::new());
-        for (group, choice) in &placement.groups {
-            let Some(owner) = serving_node(view, local, next, group) else { continue };
-            let Some(data) = local.data_of(view, owner, group) else { continue };
+    ) -> (Vec<Question>, Holds) {
+        let (mut questions, mut holds) = (Vec::new(), Vec::new());
+        for (group, choice) in placement.groups() {
+            let Some(owner) = serving_node(scene, next, group) else { continue };
+            let Some(data) = scene.data_of(owner, group) else { continue };
             if data.peers.is_empty()
                 || choice.node.as_ref() == Some(owner)
                 || nodes.get(owner) != Some(&NodeSituation::Online)
@@ -83,57 +77,29 @@ impl Planner {
             if let Some(to) = &choice.node {
                 let purpose = Purpose::Move { to: to.clone() };
                 let question = Question { asked: owner.clone(), group: group.clone(), purpose };
-                let is_confirmed = self.is_answered(&question, data) && data.is_current(to);
+                let is_confirmed =
+                    self.data_checks.is_answered(&question, data.answers) && data.is_current(to);
                 if !is_confirmed && !self.shutdown_waits.has_given_up(group, to) {
-                    delayed.push((group.clone(), stays_for_copy(scene, owner, group, to)));
+                    let cause = stays_for_copy(scene, owner, group, to);
+                    holds.push((group.clone(), Hold::Move(cause)));
                 }
                 questions.push(question);
             }
         }
-        (questions, delayed)
-    }
-
-    /// A new request does not wait for the next heartbeat.
-    pub(crate) fn request_data_checks(
-        &mut self,
-        env: &Env,
-        questions: Vec<Question>,
-        out: &mut Outbox<Effect>,
-    ) {
-        let own = env.id.clone();
-        let asked = self.data_checks.ask(questions);
-        let requests = self.data_checks.addressed_to(&own);
-        out.push(Effect::CheckData(requests));
-        for node in asked.iter().filter(|node| **node != own) {
-            out.push(Effect::SendHeartbeat(node.clone()));
-        }
-    }
-
-    /// How many checks this coordinator has asked for.
-    pub(crate) fn data_checks_asked(&self) -> u64 {
-        self.data_checks.asked() + self.move_checks.asked()
-    }
-
-    fn is_answered(&self, question: &Question, data: &DataReport) -> bool {
-        self.data_checks.is_answered(question, data.answers)
+        (questions, holds)
     }
 }
 
 /// Only the owner marks other copies, and only while its own has no mark. So one copy always
 /// stays unmarked.
-pub(crate) fn mark_stale_copies(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &mut Record,
-    out: &mut Outbox<Effect>,
-) {
+pub(super) fn mark_stale_copies(scene: Scene<'_>, next: &mut Record, out: &mut Outbox<Effect>) {
     let mut found = Vec::new();
     for (group, grant) in &next.grants {
-        let Some(data) = local.data_of(view, &grant.owner, group) else { continue };
+        let Some(data) = scene.data_of(&grant.owner, group) else { continue };
         for (node, _) in data.peers.iter().filter(|(_, copy)| **copy == PeerCopy::Behind) {
             if !next.is_stale(group, node)
                 && !next.is_stale(group, &grant.owner)
-                && local.has_another_copy(view, group, &grant.owner, node)
+                && scene.local.has_another_copy(scene.view, group, &grant.owner, node)
             {
                 found.push((group.clone(), node.clone(), grant.owner.clone()));
             }

@@ -5,23 +5,24 @@
 //! runs. So the copies are compared with each other, and the position in the ledger stands in only
 //! for a standby that cannot answer.
 
-use super::managed_services::{Copies, Situations, forget_failures};
+use super::{CopyReports, Situations};
 use crate::data::record::{GrantState, Record};
 use crate::data::replication::{CopyReport, Ledger, LogPoint, Position, Rollback, Server};
 use crate::data::status::event::EventData;
 use crate::model::Service;
 use crate::placement::NodeSituation;
+use crate::planning::failures::forget_failures;
 use crate::types::id::NodeId;
 
 /// Stands for the position of a copy that has not followed this primary yet, such as that of the
 /// former primary. Only an empty primary is known to have less.
-pub(crate) const SOME_DATA: u64 = 1;
+pub(super) const SOME_DATA: u64 = 1;
 
 /// Takes in the data position of the primary. Returns an event if it went back in time.
-pub(crate) fn check_data_positions(
+pub(super) fn check_data_positions(
     next: &mut Record,
     service: &Service,
-    copies: &Copies<'_>,
+    copies: &CopyReports<'_>,
     nodes: &Situations,
 ) -> Option<EventData> {
     let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.opened)?;
@@ -68,10 +69,10 @@ pub(crate) fn check_data_positions(
 }
 
 /// R29: returns an event if the chosen standby has lost data before its promotion.
-pub(crate) fn check_chosen_position(
+pub(super) fn check_chosen_position(
     next: &mut Record,
     service: &Service,
-    copies: &Copies<'_>,
+    copies: &CopyReports<'_>,
 ) -> Option<EventData> {
     let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback.is_none())?;
     let expected = ledger.chosen_position?;
@@ -114,7 +115,7 @@ fn is_about_to_run(copy: &CopyReport) -> bool {
 }
 
 /// The standby with the newest data.
-fn newest_standby(ledger: &Ledger, copies: &Copies<'_>) -> Option<(u64, NodeId)> {
+fn newest_standby(ledger: &Ledger, copies: &CopyReports<'_>) -> Option<(u64, NodeId)> {
     let position = |(node, known): (&NodeId, &u64)| {
         let reported = copies.get(node).and_then(|copy| (*copy)?.data_position);
         (reported.unwrap_or(*known), node.clone())
@@ -123,7 +124,7 @@ fn newest_standby(ledger: &Ledger, copies: &Copies<'_>) -> Option<(u64, NodeId)>
 }
 
 /// Ends a rollback where no operator has to choose.
-fn resolve_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -> Option<()> {
+fn resolve_rollback(next: &mut Record, service: &Service, copies: &CopyReports<'_>) -> Option<()> {
     let group = service.group_id();
     let ledger = next.ledgers.get(&service.id)?;
     let (found, vacant) = (ledger.rollback?.found.position.0, ledger.vacant?);

@@ -2,21 +2,21 @@
 //! sync.
 
 use super::data_positions::{SOME_DATA, check_chosen_position, check_data_positions};
+use super::primary_report::note_primary_report;
+use super::{CopyReports, Situations};
 use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
-use crate::data::replication::{CopyReport, Ledger, Progress, Server, Stream, SyncState};
+use crate::data::replication::{Ledger, Progress, Server};
 use crate::data::status::event::{Event, EventData};
-use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Service, SyncMode};
 use crate::outbox::Outbox;
 use crate::placement::NodeSituation;
-use crate::planning::Effect;
+use crate::planning::effect::Effect;
+use crate::planning::scene::Scene;
 use crate::replication::primary_candidates::{Candidates, Election};
-use crate::replication::sync_standby::{
-    Evidence, is_far_behind, note_interruptions, self_reported, settle,
-};
+use crate::replication::sync_standby::note_interruptions;
 use crate::rules::Rule;
-use crate::types::id::{GroupId, NodeId, ServiceId, Stamp};
+use crate::types::id::{GroupId, NodeId, ServiceId};
 use crm_collections::SortedMap;
 
 /// The protocol version that knows the names of standbys and the progress of the log.
@@ -30,42 +30,38 @@ const KNOWS_DATA_POSITIONS: u8 = 7;
 /// The protocol version that knows [`Ledger::shutdown_point`].
 const KNOWS_SHUTDOWN_POINT: u8 = 8;
 
-pub(crate) type Situations = SortedMap<NodeId, NodeSituation>;
-/// The online nodes of a service, each with its last report.
-pub(crate) type Copies<'a> = SortedMap<&'a NodeId, Option<&'a CopyReport>>;
-
 /// Brings the ledgers up to date, and returns for the group of each service which nodes may get it.
 pub(crate) fn elect_primaries(
-    view: View<'_>,
-    local: &LocalGroups,
+    scene: Scene<'_>,
     next: &mut Record,
-    cluster: &Cluster,
     nodes: &Situations,
     to_reboot: &SortedMap<NodeId, String>,
     out: &mut Outbox<Effect>,
 ) -> SortedMap<GroupId, Election> {
+    let view = scene.view;
     let nodes = &without_diverged_nodes(view, nodes);
-    forget_dropped_ledgers(view, local, next, cluster);
-    drop_refused_restarts(view, local, next);
+    forget_dropped_ledgers(scene, next);
+    drop_refused_restarts(scene, next);
     if !Rule::PromotionAwaitsProof.holds() {
         let lost = |owner: &NodeId| nodes.get(owner) == Some(&NodeSituation::Lost);
-        next.grants.retain(|id, grant| cluster.managed_by(id).is_none() || !lost(&grant.owner));
+        next.grants
+            .retain(|id, grant| scene.cluster.managed_by(id).is_none() || !lost(&grant.owner));
     }
 
-    for (id, known) in local.progress() {
+    for (id, known) in scene.local.progress() {
         let recorded = next.ledgers.get_mut(&id).and_then(|ledger| ledger.progress.as_mut());
         if let Some(recorded) = recorded {
             recorded.merge(&known);
         }
     }
-    note_grants(next, cluster);
+    note_grants(next, scene.cluster);
 
     let (mut elections, mut events) = (SortedMap::new(), Vec::new());
-    for service in cluster.managed() {
-        let reports = local.reports(view);
+    for service in scene.cluster.managed() {
+        let reports = scene.reports();
         let online = |node: &&NodeId| nodes.get(*node) == Some(&NodeSituation::Online);
         let copy = |node| reports.get(node).and_then(|report| report.copies.get(&service.id));
-        let copies: Copies<'_> =
+        let copies: CopyReports<'_> =
             service.nodes.iter().filter(online).map(|node| (node, copy(node))).collect();
 
         let upgraded = view.all_understand(KNOWS_PROGRESS);
@@ -111,23 +107,16 @@ fn without_diverged_nodes(view: View<'_>, nodes: &Situations) -> Situations {
 }
 
 /// The ledger of a dropped service stays until the nodes have stopped its servers.
-fn forget_dropped_ledgers(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &mut Record,
-    cluster: &Cluster,
-) {
+fn forget_dropped_ledgers(scene: Scene<'_>, next: &mut Record) {
     let Record { ledgers, retired, rollouts, .. } = next;
     let dropped = ledgers.extract_if(.., |id, _| {
         let group = GroupId::new(id.as_str());
         let is_renamed =
             rollouts.values().any(|rollout| rollout.renamed_from.as_ref() == Some(&group));
         // A rename does not wait for a silent standby.
-        let mut reports = local
-            .reports(view)
-            .into_iter()
-            .filter(|(node, _)| !is_renamed || view.members.is_reachable(view.env, node));
-        cluster.managed_by(&group).is_none()
+        let mut reports =
+            scene.reports().into_iter().filter(|(node, _)| !is_renamed || scene.is_reachable(node));
+        scene.cluster.managed_by(&group).is_none()
             && !retired.contains_key(&group)
             && !reports.any(|(_, report)| report.copies.contains_key(id))
     });
@@ -155,26 +144,22 @@ pub(crate) fn ledgers_differ(current: &Record, next: &Record) -> bool {
 }
 
 /// A standby whose `validate` command has failed is not restarted, and not later either.
-fn drop_refused_restarts(view: View<'_>, local: &LocalGroups, next: &mut Record) {
+fn drop_refused_restarts(scene: Scene<'_>, next: &mut Record) {
     for (id, ledger) in &mut next.ledgers {
         ledger.restart.retain(|node, asked| {
-            let report = local.report_of(view, node).filter(|report| report.applied >= *asked);
+            let report = scene.report_of(node).filter(|report| report.applied >= *asked);
             report.is_none_or(|report| report.refused_restart(&GroupId::new(id.as_str())).is_none())
         });
     }
 }
 
-/// Lets a node have the role again, whatever failed there before. A failed stop still blocks it.
-pub(crate) fn forget_failures(next: &mut Record, group: &GroupId, node: &NodeId) {
-    if let Some(failures) = next.failures.get_mut(group) {
-        failures.retain(|failed, failures| failed != node || failures.stop_failed);
-    }
-    next.failures.retain(|_, nodes| !nodes.is_empty());
-}
-
 /// R30: records that the primary's data went back in time, so that this outlasts the primary's
 /// node.
-fn note_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -> Option<EventData> {
+fn note_rollback(
+    next: &mut Record,
+    service: &Service,
+    copies: &CopyReports<'_>,
+) -> Option<EventData> {
     let ledger = next.ledgers.get_mut(&service.id)?;
     let since = ledger.progress.as_ref()?.since;
     let copy = copies.get(&ledger.primary)?.filter(|copy| copy.under >= since)?;
@@ -194,7 +179,7 @@ fn note_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -> O
 }
 
 /// Records the first text that the primary publishes for its standbys.
-fn note_published(next: &mut Record, service: &Service, copies: &Copies<'_>) {
+fn note_published(next: &mut Record, service: &Service, copies: &CopyReports<'_>) {
     if let Some(ledger) = next.ledgers.get_mut(&service.id)
         && ledger.published.is_none()
     {
@@ -204,7 +189,7 @@ fn note_published(next: &mut Record, service: &Service, copies: &Copies<'_>) {
 
 /// Records the text of a primary that has begun a new log. The data positions in the old log can no
 /// longer be compared with its own.
-fn note_republished(next: &mut Record, service: &Service, copies: &Copies<'_>) {
+fn note_republished(next: &mut Record, service: &Service, copies: &CopyReports<'_>) {
     let Some(ledger) = next.ledgers.get_mut(&service.id) else { return };
     let text = copies.get(&ledger.primary).and_then(|copy| (*copy)?.republished.as_ref());
     if text.zip(ledger.published.as_ref()).is_some_and(|(new, old)| new != old) {
@@ -215,7 +200,7 @@ fn note_republished(next: &mut Record, service: &Service, copies: &Copies<'_>) {
 
 /// With `sync: off`: records what the successor of a primary must have, so that only a failure can
 /// lose writes.
-fn note_primary_stop(next: &mut Record, service: &Service, copies: &Copies<'_>) {
+fn note_primary_stop(next: &mut Record, service: &Service, copies: &CopyReports<'_>) {
     let Some(ledger) = next.ledgers.get_mut(&service.id) else { return };
     let group = service.group_id();
     let state = next.grants.get(&group).map(|grant| grant.state);
@@ -246,7 +231,7 @@ fn note_primary_stop(next: &mut Record, service: &Service, copies: &Copies<'_>) 
 }
 
 /// Records where the log of a primary ends whose node leaves, because its report leaves with it.
-fn note_shutdown_point(next: &mut Record, service: &Service, copies: &Copies<'_>) {
+fn note_shutdown_point(next: &mut Record, service: &Service, copies: &CopyReports<'_>) {
     let Some(ledger) = next.ledgers.get_mut(&service.id) else { return };
     let stop_ordered = match next.grants.get(&service.group_id()) {
         Some(grant) => (grant.state == GrantState::Ending).then_some(grant.since),
@@ -266,14 +251,14 @@ fn note_shutdown_point(next: &mut Record, service: &Service, copies: &Copies<'_>
 /// R29: records the position for which a standby has just been chosen. Its node confirms that
 /// position before the promotion. An incomplete last record does not count, because an ordinary
 /// restart may discard it.
-pub(crate) fn note_chosen_positions(view: View<'_>, local: &LocalGroups, next: &mut Record) {
+pub(crate) fn note_chosen_positions(scene: Scene<'_>, next: &mut Record) {
     for (id, ledger) in &mut next.ledgers {
         let owner = next.grants.get(&GroupId::new(id.as_str())).map(|grant| &grant.owner);
         let Some(chosen) = owner.filter(|owner| **owner != ledger.primary) else { continue };
 
-        let copy = local.report_of(view, chosen).and_then(|report| report.copies.get(id));
+        let copy = scene.report_of(chosen).and_then(|report| report.copies.get(id));
         let standby = copy.filter(|copy| copy.server == Server::Standby);
-        if view.all_understand(KNOWS_DATA_POSITIONS) {
+        if scene.view.all_understand(KNOWS_DATA_POSITIONS) {
             // A Redis may be set to refuse all reads while it has no primary.
             let reported = standby.and_then(|copy| copy.data_position);
             let position = reported.or(ledger.data_positions.get(chosen).copied());
@@ -318,7 +303,7 @@ pub(crate) fn note_grants(next: &mut Record, cluster: &Cluster) {
 fn elect(
     next: &Record,
     service: &Service,
-    copies: Copies<'_>,
+    copies: CopyReports<'_>,
     nodes: &Situations,
     to_reboot: &SortedMap<NodeId, String>,
 ) -> Election {
@@ -343,157 +328,4 @@ fn elect(
             || intents.pins.get(&group).is_some_and(|node| *node != ledger.primary),
     };
     candidates.elect()
-}
-
-/// Takes in the report of a primary that holds its grant; `None` if there is none.
-fn note_primary_report(
-    next: &mut Record,
-    service: &Service,
-    copies: &Copies<'_>,
-    nodes: &Situations,
-    upgraded: bool,
-) -> Option<Vec<EventData>> {
-    let group = service.group_id();
-    let grant = next.grants.get(&group).filter(|grant| grant.state == GrantState::Held)?;
-    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback.is_none())?;
-    let copy_of = |node: &NodeId| copies.get(node).copied().flatten();
-    let primary = copy_of(&ledger.primary)
-        .filter(|copy| copy.server == Server::Primary && copy.under >= grant.since)?;
-
-    let mut events = Vec::new();
-    if !ledger.opened {
-        events.push(note_promotion(ledger, service, copies, primary, next.stamp)?);
-    }
-    if upgraded && ledger.progress.is_none() {
-        ledger.progress = primary.log().map(|written| Progress::new(next.stamp, written));
-    }
-
-    let runs = |copy: &CopyReport| matches!(copy.server, Server::Standby | Server::Unknown);
-    let names_standbys = upgraded && Rule::StandbyIsIdentified.holds();
-    if names_standbys {
-        for node in &service.nodes {
-            // A standby that runs under its node's name is not restarted just for a new one.
-            if !copy_of(node).is_none_or(runs) {
-                ledger.names.entry(node.clone()).or_insert(next.stamp);
-            }
-        }
-    }
-
-    ledger.names.retain(|node, _| service.nodes.contains(node));
-    ledger.standbys.retain(|node, _| service.nodes.contains(node));
-    ledger.restart.retain(|node, asked| {
-        let done = copy_of(node).is_some_and(|copy| copy.restarted == Some(*asked));
-        service.nodes.contains(node) && *node != ledger.primary && !done
-    });
-    ledger.renew.retain(|node, asked| {
-        let done = copy_of(node)
-            .is_some_and(|copy| copy.score.is_some() || copy.renewed == Some(asked.to_string()));
-        service.nodes.contains(node) && !done
-    });
-
-    let is_away = |ledger: &Ledger, node: &NodeId| {
-        matches!(nodes.get(node), Some(NodeSituation::Lost | NodeSituation::Gone))
-            || ledger.renew.contains_key(node)
-            || !copy_of(node).is_none_or(runs)
-    };
-    let is_asynchronous = |node: &NodeId| service.policy.asynchronous.contains(node);
-    // A primary with a score does not report its standbys, so each one's own report counts.
-    let mut streams = primary.standbys.clone();
-    if primary.score.is_some() {
-        for node in service.nodes.iter().filter(|node| **node != ledger.primary) {
-            let copy = copy_of(node);
-            let has_fallen_back = copy.is_some_and(|copy| ledger.has_fallen_back(node, copy));
-            let is_catching_up = ledger.standing(node).is_none()
-                && copy.is_some_and(|copy| is_far_behind(copy, primary, service));
-            let is_unready = is_away(ledger, node) || has_fallen_back || is_catching_up;
-            streams.insert(node.clone(), self_reported(copy, is_unready, service));
-        }
-    }
-
-    let mut recovered = Vec::new();
-    for (node, stream) in streams.iter().filter(|(node, _)| service.nodes.contains(node)) {
-        let replaced = ledger.standbys.keys().any(|other| {
-            let streams = primary.standbys.get(other).is_some_and(|stream| stream.streams);
-            other != node && streams && !is_asynchronous(other) && !is_away(ledger, other)
-        });
-        let (copy, away) = (copy_of(node), is_away(ledger, node));
-        let is_disconnected = copy.is_none_or(|copy| !copy.streams)
-            && ledger.interrupted.get(node).is_some_and(|since| primary.under >= *since);
-        let stream = Stream { missing: stream.missing || is_disconnected, ..*stream };
-        let evidence = Evidence { stream, copy, away, replaced };
-        let is_current = ledger.names.get(node).is_none_or(|since| primary.under >= *since);
-        if names_standbys && is_current && evidence.has_impostor() {
-            ledger.names.insert(node.clone(), next.stamp);
-        }
-
-        let known = ledger.standbys.remove(node);
-        let settled =
-            settle(service.sync, known, evidence, next.stamp).filter(|_| !is_asynchronous(node));
-        if let Some(standby) = settled {
-            ledger.standbys.insert(node.clone(), standby);
-        }
-
-        // These events tell whether a standby can take over.
-        let counts = |state| matches!(state, SyncState::InSync | SyncState::Near);
-        let counted_before = known.is_some_and(|standby| counts(standby.standing));
-        let counts_now = settled.is_some_and(|standby| counts(standby.standing));
-        if counts_now != counted_before && !service.policy.never_promote.contains(node) {
-            events.push(change_of_sync(service, node, counts_now));
-        }
-        if counts_now && !counted_before {
-            recovered.push(node);
-        }
-    }
-
-    ledger.require_a_standby(service, next.stamp);
-    ledger.update_quorum(service.policy.wait_for, &primary.standbys, next.stamp);
-    recovered.into_iter().for_each(|node| forget_failures(next, &group, node));
-    Some(events)
-}
-
-/// Opens the ledger for a new primary. `None` while its report lacks the timeline or the system.
-fn note_promotion(
-    ledger: &mut Ledger,
-    service: &Service,
-    copies: &Copies<'_>,
-    primary: &CopyReport,
-    stamp: Stamp,
-) -> Option<EventData> {
-    let timeline = match (primary.timeline, primary.score) {
-        (Some(timeline), _) => timeline,
-        // An agent with a score knows no timelines, so the promotions are counted instead.
-        (None, Some(_)) => {
-            ledger.promotions.last().map_or(1, |last| last.timeline.saturating_add(1))
-        }
-        (None, None) => return None,
-    };
-    if ledger.system.is_empty() {
-        ledger.system = primary.system.clone()?;
-    }
-
-    if ledger.is_timeline_taken(timeline) {
-        // A standby cannot tell the two timelines apart, and would mix their WAL.
-        for node in &service.nodes {
-            let own_timeline = copies.get(node).copied().flatten().and_then(|copy| copy.timeline);
-            let is_on_earlier_timeline = own_timeline.is_some_and(|own| own < timeline);
-            if !is_on_earlier_timeline && *node != ledger.primary {
-                ledger.renew.entry(node.clone()).or_insert(stamp);
-                ledger.names.entry(node.clone()).and_modify(|since| *since = stamp);
-            }
-        }
-    }
-
-    ledger.open(timeline, primary.fork);
-    ledger.progress = None;
-    let (node, position) = (ledger.primary.clone(), primary.fork.map(|fork| fork.to_string()));
-    Some(EventData::Promoted { node, service: service.id.clone(), timeline, position })
-}
-
-fn change_of_sync(service: &Service, node: &NodeId, counts: bool) -> EventData {
-    let (node, synchronous) = (node.clone(), service.sync != SyncMode::Off);
-    let service = service.id.clone();
-    match counts {
-        true => EventData::StandbyInSync { node, service, synchronous },
-        false => EventData::StandbyOutOfSync { node, service, synchronous },
-    }
 }

@@ -1,6 +1,51 @@
-//! Managed services.
+//! Managed services: which standbys count, which node may become the primary, and when.
+//!
+//! This folder writes `ledgers` in the record. It also ends the rename of a service in `rollouts`,
+//! and forgets the failures of a standby that is in sync again.
 
-pub(crate) mod data_positions;
-pub(crate) mod managed_services;
-pub(crate) mod replica_lag;
-pub(crate) mod switchovers;
+mod data_positions;
+mod managed_services;
+mod primary_report;
+mod replica_lag;
+mod switchovers;
+
+pub(crate) use managed_services::{
+    elect_primaries, ledgers_differ, note_chosen_positions, note_grants,
+};
+
+use crate::data::record::Record;
+use crate::data::replication::{CopyReport, Position};
+use crate::outbox::Outbox;
+use crate::placement::NodeSituation;
+use crate::planning::effect::Effect;
+use crate::planning::scene::Scene;
+use crate::planning::wake_up::WakeUp;
+use crate::types::id::{GroupId, NodeId};
+use crm_collections::SortedMap;
+use replica_lag::ReplicaLag;
+
+type Situations = SortedMap<NodeId, NodeSituation>;
+/// The online nodes of a service, each with its last report.
+type CopyReports<'a> = SortedMap<&'a NodeId, Option<&'a CopyReport>>;
+
+/// What the coordinator remembers about the managed services, beyond their ledgers.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct Databases {
+    replica_lag: ReplicaLag,
+    /// The position that a successor must receive before a primary leaves an emptied node.
+    switchovers: SortedMap<GroupId, Position>,
+}
+
+impl Databases {
+    /// Stops counting the replicas that are far behind. Call it before the election.
+    pub(crate) fn drop_lagging_replicas(
+        &mut self,
+        scene: Scene<'_>,
+        next: &mut Record,
+        wake_up: &mut WakeUp,
+        out: &mut Outbox<Effect>,
+    ) {
+        self.replica_lag.drop_lagging_replicas(scene, next, out);
+        wake_up.at(self.replica_lag.next_due());
+    }
+}

@@ -1,5 +1,6 @@
 //! Carries the cluster's state over from one configuration to the next.
 
+use super::changed_services::{begin_rollouts, name_in_use, replaced_database};
 use super::handovers::{begin_handovers, mutual_wait};
 use super::last_ran;
 use super::renames::{carry_grant, carry_intents, renamed_groups};
@@ -9,7 +10,6 @@ use crate::data::config_change::{CHANGES_MINOR, EDIT_ORDER_MINOR};
 use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::placement::removed_resources;
-use crate::planning::runs::rollout::{begin_rollouts, name_in_use, replaced_database};
 use crate::rules::Rule;
 use crate::types::id::GroupId;
 

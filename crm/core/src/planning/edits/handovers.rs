@@ -3,18 +3,17 @@
 //! Nothing shows whether they are the same thing, so a change counts as a removal and an addition.
 
 use super::similar_settings::{Replacement, possible_sources};
-use crate::consensus::View;
 use crate::data::config_change::Handover;
 use crate::data::record::Record;
-use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Resource};
 use crate::placement::removed_resources::{Leftovers, left};
+use crate::planning::scene::Scene;
 use crate::types::id::GroupId;
 use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 /// Call it once `next.retired` is up to date. `unfinished` is its value before this edit.
-pub(crate) fn begin_handovers(
+pub(super) fn begin_handovers(
     next: &mut Record,
     unfinished: &SortedMap<GroupId, Arc<Group>>,
     (before, after): (&Cluster, &Cluster),
@@ -142,7 +141,7 @@ fn release_needless_waits(next: &mut Record, after: &Cluster) {
 }
 
 /// Makes an added service wait, on each node, for the removed services of its agent.
-pub(crate) fn await_removed_services(next: &mut Record, after: &Cluster, added: &Group) {
+pub(super) fn await_removed_services(next: &mut Record, after: &Cluster, added: &Group) {
     let is_awaited = |id: &GroupId, old: &Group| {
         let is_renamed =
             after.service_group(id).is_some_and(|new| new.consists_of(old.resources.iter()));
@@ -160,7 +159,7 @@ pub(crate) fn await_removed_services(next: &mut Record, after: &Cluster, added: 
     }
 }
 
-pub(crate) fn have_same_agent(one: &Group, other: &Group) -> bool {
+pub(super) fn have_same_agent(one: &Group, other: &Group) -> bool {
     one.resources.iter().zip(&other.resources).all(|(a, b)| a.agent == b.agent)
 }
 
@@ -181,12 +180,7 @@ fn add_handover(handovers: &mut SortedMap<String, Handover>, kind: &str, new: Ha
 
 /// The groups of a mutual handover are down while they wait. So they do not wait for a stop that an
 /// operator has put off. They do wait for a silent owner and a failed stop, which fencing ends.
-pub(crate) fn skip_deferred_stops(
-    view: View<'_>,
-    local: &LocalGroups,
-    current: &Record,
-    next: &mut Record,
-) {
+pub(super) fn skip_deferred_stops(scene: Scene<'_>, current: &Record, next: &mut Record) {
     let waits = |id: &GroupId| current.awaited_handover(id).is_some();
     for Handover { from, to, .. } in
         next.handovers.values_mut().filter(|handover| handover.is_mutual)
@@ -194,8 +188,7 @@ pub(crate) fn skip_deferred_stops(
         let all_wait = to.iter().all(waits);
         from.retain(|id| {
             let Some(owner) = current.owner(id) else { return false };
-            let report =
-                local.report_of(view, owner).filter(|report| report.applied == current.stamp);
+            let report = scene.report_of(owner).filter(|report| report.applied == current.stamp);
             let is_deferred = current.intents.maintained.contains_key(id)
                 || report.and_then(|report| report.groups.get(id)?.held_edit()).is_some()
                 || (waits(id) && !all_wait);
@@ -209,7 +202,7 @@ fn has_failed_stop(record: &Record, id: &GroupId) -> bool {
     failures.is_some_and(|failures| failures.stop_failed)
 }
 
-pub(crate) fn end_handovers(next: &mut Record) {
+pub(super) fn end_handovers(next: &mut Record) {
     let Record { handovers, retired, rollouts, grants, .. } = next;
     let is_service = |id: &GroupId| rollouts.contains_key(id) && !grants.contains_key(id);
     handovers.retain(|_, handover| {
@@ -259,7 +252,7 @@ pub(crate) fn held_up(next: &Record, cluster: &Cluster) -> SortedMap<GroupId, Gr
 }
 
 /// Two groups that would wait for each other, directly or through others.
-pub(crate) fn mutual_wait<'a>(next: &Record, cluster: &'a Cluster) -> Option<[&'a GroupId; 2]> {
+pub(super) fn mutual_wait<'a>(next: &Record, cluster: &'a Cluster) -> Option<[&'a GroupId; 2]> {
     let waits_for = |one, other| next.awaited_handovers(one).any(|(from, _)| from == other);
     let all = cluster.groups.iter().map(|group| &group.id);
     let mut groups = Vec::from_iter(all.filter(|id| next.awaited_handover(id).is_some()));

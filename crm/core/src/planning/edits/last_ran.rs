@@ -9,7 +9,7 @@ use crate::model::{Cluster, Group, Resource, ResourceIndex};
 use crate::placement::removed_resources::{as_recorded, left};
 
 /// Follows the owner's report, which it has made under the current record.
-pub(crate) fn note_report(
+pub(super) fn note_report(
     view: View<'_>,
     next: &mut Record,
     cluster: &Cluster,
@@ -27,7 +27,7 @@ pub(crate) fn note_report(
 }
 
 /// Only configured disks get stale marks, so no other disk may be started (R33).
-pub(crate) fn may_start(earlier: &Group, cluster: &Cluster) -> bool {
+pub(super) fn may_start(earlier: &Group, cluster: &Cluster) -> bool {
     let configured = cluster.group(&earlier.id);
     configured.is_some()
         && cluster.managed_by(&earlier.id).is_none()

@@ -18,7 +18,7 @@ pub(crate) fn pair_up<'a>(
 }
 
 /// The old and the new definition of each group whose name has changed and whose resources have not.
-pub(crate) fn renamed_groups<'a>(
+pub(super) fn renamed_groups<'a>(
     before: &'a Cluster,
     after: &'a Cluster,
 ) -> Vec<(&'a Group, &'a Group)> {
@@ -29,14 +29,14 @@ pub(crate) fn renamed_groups<'a>(
 }
 
 /// What operators have asked for a group or service holds under its new name.
-pub(crate) fn carry_intents(next: &mut Record, old: &GroupId, new: &GroupId) {
+pub(super) fn carry_intents(next: &mut Record, old: &GroupId, new: &GroupId) {
     rename_in(&mut next.intents.stopped, old, new);
     rekey(&mut next.intents.maintained, old, new);
     rekey(&mut next.intents.pins, old, new);
 }
 
 /// Returns whether the group keeps its grant. Otherwise it restarts, on the same node if possible.
-pub(crate) fn carry_grant(next: &mut Record, old: &Group, new: &Group) -> bool {
+pub(super) fn carry_grant(next: &mut Record, old: &Group, new: &Group) -> bool {
     let is_changing = [old, new].iter().any(|group| next.retired.contains_key(&group.id));
     if new.survives_rename() && !is_changing && next.awaited_handover(&old.id).is_none() {
         rekey(&mut next.grants, &old.id, &new.id);
@@ -52,7 +52,7 @@ pub(crate) fn carry_grant(next: &mut Record, old: &Group, new: &Group) -> bool {
     false
 }
 
-pub(crate) fn rename_in(names: &mut SortedSet<GroupId>, old: &GroupId, new: &GroupId) {
+pub(super) fn rename_in(names: &mut SortedSet<GroupId>, old: &GroupId, new: &GroupId) {
     if names.remove(old) {
         names.insert(new.clone());
     }

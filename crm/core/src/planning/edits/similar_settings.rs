@@ -13,7 +13,7 @@ use crm_collections::{SortedMap, SortedSet};
 const POSITIONS: [&str; 6] = ["$1", "$2", "$3", "$4", "$5", "$6"];
 
 /// The resources of one kind that a group loses and gains in an edit.
-pub(crate) struct Replacement<'a> {
+pub(super) struct Replacement<'a> {
     lost: Vec<Settings<'a>>,
     gained: Vec<Settings<'a>>,
     /// It stops mounting a disk, or begins to. Other changes to a mount do not count.
@@ -22,7 +22,7 @@ pub(crate) struct Replacement<'a> {
 }
 
 impl<'a> Replacement<'a> {
-    pub(crate) fn new(
+    pub(super) fn new(
         lost: impl Iterator<Item = &'a Resource>,
         gained: impl Iterator<Item = &'a Resource>,
     ) -> Replacement<'a> {
@@ -42,7 +42,7 @@ fn disks(resources: &[&Resource]) -> SortedSet<String> {
 }
 
 /// For each group that may gain a resource of other groups, those groups.
-pub(crate) fn possible_sources<'g>(
+pub(super) fn possible_sources<'g>(
     groups: &[(&'g GroupId, Replacement<'_>)],
 ) -> SortedMap<&'g GroupId, SortedSet<&'g GroupId>> {
     let any_lost = Settings::any_of(groups.iter().flat_map(|(_, group)| &group.lost));

@@ -1,42 +1,45 @@
 //! The coordinator records failures, and removes expired entries from the record: failures
 //! and a node's leave.
 
+use super::FailureHistory;
 use crate::consensus::View;
 use crate::data::packet::FailureKind;
 use crate::data::record::Record;
 use crate::data::status::event::EventData;
-use crate::local_groups::LocalGroups;
 use crate::membership::peer::Peer;
-use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::planning::voters::watchdog_proof::is_proved_reset;
-use crate::planning::{Effect, Planner};
-use crate::types::id::{GroupId, NodeId, Stamp};
+use crate::planning::effect::Effect;
+use crate::planning::instructions::Instructions;
+use crate::planning::scene::Scene;
+use crate::planning::voters::is_proved_reset;
+use crate::planning::wake_up::WakeUp;
+use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
-use crm_collections::{SortedMap, SortedSet};
+use crm_collections::SortedSet;
 
 /// The highest failure count for one group on one node.
 const FAILURES_MAX: u32 = 1_000_000;
 
-impl Planner {
+impl FailureHistory {
     /// Removes expired failures, and the leave of a node that is back.
-    pub(crate) fn forget_what_expired(
+    pub(super) fn forget_what_expired(
         &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
+        scene: Scene<'_>,
         next: &mut Record,
-        cluster: &Cluster,
+        wake_up: &mut WakeUp,
     ) {
-        let now = view.env.now;
-        let mut proved = view.proved();
-        proved.extend(view.peers().keys().filter(|name| is_proved_reset(view, name)).cloned());
+        let now = scene.now();
+        let mut proved = scene.view.proved();
+        proved.extend(
+            scene.view.peers().keys().filter(|name| is_proved_reset(scene.view, name)).cloned(),
+        );
         next.intents.leaving.retain(|node| {
-            let stays = local.report_of(view, node).is_some_and(|report| !report.leaving);
-            let is_back = stays && view.members.is_reachable(view.env, node);
+            let stays = scene.report_of(node).is_some_and(|report| !report.leaving);
+            let is_back = stays && scene.is_reachable(node);
             !is_back
         });
 
-        let stopped = settled_stops(view, local, next);
+        let stopped = settled_stops(scene, next);
         let mut next_expiry: Option<Time> = None;
         let present: SortedSet<(GroupId, NodeId)> = next
             .failures
@@ -49,7 +52,7 @@ impl Planner {
             let has_grant = next.grants.contains_key(&group);
             let dropped =
                 if has_grant { next.retired.get(&group).map(AsRef::as_ref) } else { None };
-            let Some(spec) = cluster.group(&group).or(dropped) else {
+            let Some(spec) = scene.cluster.group(&group).or(dropped) else {
                 next.failures.remove(&group);
                 continue;
             };
@@ -78,10 +81,10 @@ impl Planner {
             }
         }
 
-        next.intents.pins.retain(|group, _| cluster.group(group).is_some());
-        next.intents.restarts.retain(|group, _| cluster.group(group).is_some());
+        next.intents.pins.retain(|group, _| scene.cluster.group(group).is_some());
+        next.intents.restarts.retain(|group, _| scene.cluster.group(group).is_some());
 
-        self.plan_again_at(next_expiry);
+        wake_up.at(next_expiry);
     }
 
     /// A new coordinator sees all earlier failures at once, and does not know their order.
@@ -96,22 +99,20 @@ impl Planner {
     }
 }
 
-pub(crate) fn count_failures(
-    view: View<'_>,
-    local: &LocalGroups,
+pub(super) fn count_failures(
+    scene: Scene<'_>,
     next: &mut Record,
-    cluster: &Cluster,
-    redefined: &SortedMap<GroupId, Stamp>,
+    instructions: &Instructions,
     out: &mut Outbox<Effect>,
 ) {
     let mut counted_now = Vec::new();
-    let reports = local.reports(view);
+    let reports = scene.reports();
 
     for (name, report) in reports {
-        let incarnation = if *name == view.env.id {
-            Some(view.env.incarnation)
+        let incarnation = if *name == scene.view.env.id {
+            Some(scene.view.env.incarnation)
         } else {
-            view.peers().get(name).and_then(|peer| peer.session.live())
+            scene.view.peers().get(name).and_then(|peer| peer.session.live())
         };
         let Some(incarnation) = incarnation else { continue };
         let counted = match next.failures_counted.get(name) {
@@ -125,14 +126,14 @@ pub(crate) fn count_failures(
         };
         for failure in report.failures.iter().filter(|failure| failure.number > counted) {
             // The node withdraws the failure when it learns that this definition is gone.
-            let is_outdated =
-                redefined.get(&failure.group).is_some_and(|edited| report.applied < *edited);
+            let is_outdated = instructions.lacks_edit(report, &failure.group);
             if is_outdated && failure.kind.ends_with_definition() {
                 break;
             }
             next.failures_counted.insert(name.clone(), (incarnation, failure.number));
             // One that the configuration dropped is still being stopped, and can fail at that.
-            if cluster.group(&failure.group).is_none() && next.owner(&failure.group).is_none() {
+            if scene.cluster.group(&failure.group).is_none() && next.owner(&failure.group).is_none()
+            {
                 continue;
             }
             // R46: a former owner's stop hangs by design, and must not bar it after its reset.
@@ -165,18 +166,14 @@ fn forget_failures_on(next: &mut Record, node: &NodeId) {
 
 /// Failed stops whose node has since checked again, perhaps after a boot, and reports the group
 /// stopped.
-fn settled_stops(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &Record,
-) -> SortedSet<(GroupId, NodeId)> {
+fn settled_stops(scene: Scene<'_>, next: &Record) -> SortedSet<(GroupId, NodeId)> {
     let failed = next.failures.iter().flat_map(|(group, nodes)| {
         let failed = nodes.iter().filter(|(_, failures)| failures.stop_failed);
         failed.map(|(node, _)| (group.clone(), node.clone()))
     });
     let is_reported_stopped = |(group, node): &(GroupId, NodeId)| {
         // A report from an earlier term of this coordinator may be older than the failure.
-        let state = local.last_report(view, node).and_then(|report| report.groups.get(group));
+        let state = scene.last_report(node).and_then(|report| report.groups.get(group));
         state.is_some_and(|state| state.phase.is_stopped())
     };
     failed.filter(is_reported_stopped).collect()
@@ -184,7 +181,7 @@ fn settled_stops(
 
 /// Drops a request to reset the restart count once the owner has applied the record with it. For an
 /// everywhere service, all nodes that follow this coordinator must have applied it.
-pub(crate) fn answer_cleared(view: View<'_>, next: &mut Record) {
+pub(super) fn answer_cleared(view: View<'_>, next: &mut Record) {
     let Some(current) = view.record() else { return };
     let has_applied = |node: &NodeId| {
         if *node == view.env.id {
@@ -215,4 +212,12 @@ pub(crate) fn answer_cleared(view: View<'_>, next: &mut Record) {
         };
         !is_done
     });
+}
+
+/// Lets a node have the role again, whatever failed there before. A failed stop still blocks it.
+pub(crate) fn forget_failures(next: &mut Record, group: &GroupId, node: &NodeId) {
+    if let Some(failures) = next.failures.get_mut(group) {
+        failures.retain(|failed, failures| failed != node || failures.stop_failed);
+    }
+    next.failures.retain(|_, nodes| !nodes.is_empty());
 }

@@ -6,17 +6,17 @@
 //!
 //! The same holds for a shared disk. A standby does not watch that, so it is asked for prechecks.
 
-use crate::consensus::View;
+use super::FailureHistory;
 use crate::data::packet::GroupPhase;
 use crate::data::record::{GrantState, Record};
-use crate::local_groups::LocalGroups;
-use crate::placement::FaultDuration;
-use crate::planning::Planner;
+use crate::placement::{FaultDuration, Objection};
+use crate::planning::prechecks::Prechecks;
 use crate::planning::requests::{Purpose, Question};
+use crate::planning::scene::Scene;
+use crate::planning::wake_up::WakeUp;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
-use std::hash::Hash;
 
 /// After this long, a node is tried even if it does not report whether it could run the group.
 const ANY_NODE_AFTER: Span = Span::secs(30);
@@ -26,32 +26,33 @@ const DISK_WORKS_FOR: Span = Span::secs(15);
 
 /// A group that waits on its owner.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct ExternalFaultTimers {
+pub(super) struct ExternalFaultTimers {
     owner: NodeId,
     since: Time,
     /// Since when another node reports that it could run the group.
     alternative_since: Option<Time>,
     /// While the fault is in its disk: the other nodes, each with what it has found against a move.
-    prechecks: SortedMap<NodeId, Option<String>>,
+    objections: SortedMap<NodeId, Option<Objection>>,
 }
 
-impl Planner {
+impl FailureHistory {
     /// The groups that have waited for long enough to go elsewhere.
     pub(crate) fn external_faults(
         &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
+        scene: Scene<'_>,
         next: &Record,
+        prechecks: &Prechecks,
+        wake_up: &mut WakeUp,
     ) -> SortedMap<GroupId, FaultDuration> {
-        let (now, deadtime) = (view.env.now, view.env.timing.deadtime);
-        let reports = local.reports(view);
+        let (now, deadtime) = (scene.now(), scene.view.env.timing.deadtime);
+        let reports = scene.reports();
         let is_eligible =
             |node: &NodeId, group: &GroupId| reports.get(node)?.eligible.get(group)?.eligible;
-        let is_reachable = |node: &NodeId| view.members.is_reachable(view.env, node);
+        let is_reachable = |node: &NodeId| scene.is_reachable(node);
 
         let before = std::mem::take(&mut self.waiting);
         // R36: the prechecks also choose the target, so they count until the owner has stopped.
-        for (group, known) in before.iter().filter(|(_, known)| !known.prechecks.is_empty()) {
+        for (group, known) in before.iter().filter(|(_, known)| !known.objections.is_empty()) {
             let Some(grant) = next.grants.get(group) else { continue };
             if grant.owner == known.owner && grant.state != GrantState::Held {
                 self.waiting.insert(group.clone(), known.clone());
@@ -73,13 +74,13 @@ impl Planner {
             }
 
             let mut reachable = reports.keys().copied().filter(|node| is_reachable(node));
-            let mut prechecks = SortedMap::new();
+            let mut objections = SortedMap::new();
             let has_alternative = if state.awaits_disk {
                 for node in reachable.filter(|node| **node != grant.owner) {
-                    let objection = self.obstacle(view, local, &precheck(group, node));
-                    prechecks.insert(node.clone(), objection);
+                    let objection = prechecks.objection(scene, &precheck(group, node));
+                    objections.insert(node.clone(), objection);
                 }
-                prechecks.values().any(Option::is_none)
+                objections.values().any(Option::is_none)
             } else {
                 reachable.any(|node| is_eligible(node, group) == Some(true))
             };
@@ -87,7 +88,7 @@ impl Planner {
             let alternative_since = has_alternative
                 .then(|| known.and_then(|known| known.alternative_since).unwrap_or(now));
 
-            let cluster = view.env.config.as_ref();
+            let cluster = scene.view.env.config.as_ref();
             let tolerated =
                 cluster.and_then(|cluster| Some(cluster.tolerated_outage(cluster.group(group)?)));
             let earliest = since + deadtime + tolerated.unwrap_or_default();
@@ -106,21 +107,21 @@ impl Planner {
                 if begins <= now {
                     long_enough.insert(group.clone(), stage);
                 } else {
-                    self.plan_again_at(Some(begins));
+                    wake_up.at(Some(begins));
                 }
             }
 
             let owner = grant.owner.clone();
-            let timers = ExternalFaultTimers { owner, since, alternative_since, prechecks };
+            let timers = ExternalFaultTimers { owner, since, alternative_since, objections };
             self.waiting.insert(group.clone(), timers);
         }
         long_enough
     }
 
     /// The prechecks for the groups whose disk does not answer, each with its objection.
-    pub(crate) fn disk_prechecks(&self) -> impl Iterator<Item = (Question, Option<&String>)> {
+    pub(crate) fn disk_prechecks(&self) -> impl Iterator<Item = (Question, Option<&Objection>)> {
         self.waiting.iter().flat_map(|(group, waits)| {
-            waits.prechecks.iter().map(|(node, found)| (precheck(group, node), found.as_ref()))
+            waits.objections.iter().map(|(node, found)| (precheck(group, node), found.as_ref()))
         })
     }
 }

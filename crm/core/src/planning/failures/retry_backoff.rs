@@ -3,14 +3,15 @@
 //! The coordinator clears the group's failures in the record, as `crm clear` does. Their cause may
 //! be gone, and a retry costs nothing while the group runs nowhere.
 
-use crate::consensus::View;
+use super::FailureHistory;
 use crate::data::packet::GroupPhase;
 use crate::data::record::{Failures, Record};
 use crate::data::status::event::EventData;
-use crate::local_groups::LocalGroups;
-use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::planning::{Effect, Planner};
+use crate::planning::effect::Effect;
+use crate::planning::last_placement::LastPlacement;
+use crate::planning::scene::Scene;
+use crate::planning::wake_up::WakeUp;
 use crate::rules::Rule;
 use crate::types::backoff::Backoff;
 use crate::types::id::{GroupId, NodeId};
@@ -18,38 +19,38 @@ use crate::types::time::Time;
 use crm_collections::{SortedMap, SortedSet};
 
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct Retry {
+pub(super) struct Retry {
     backoff: Backoff,
     /// Where the group had failed while it ran nowhere, since it last worked for a while.
     failed_on: SortedSet<NodeId>,
 }
 
-impl Planner {
+impl FailureHistory {
     /// Forgets the failures of groups whose pause is over.
     pub(crate) fn try_again(
         &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
+        scene: Scene<'_>,
         next: &mut Record,
-        cluster: &Cluster,
+        last: &LastPlacement,
+        wake_up: &mut WakeUp,
         out: &mut Outbox<Effect>,
     ) {
-        let now = view.env.now;
-        let reports = local.reports(view);
+        let now = scene.now();
+        let reports = scene.reports();
         let runs = |group: &GroupId| {
             let report = next.owner(group).and_then(|owner| reports.get(owner));
             let state = report.and_then(|report| report.groups.get(group));
             state.is_some_and(|state| state.phase == GroupPhase::Running)
         };
         let groups: Vec<(&GroupId, bool)> =
-            cluster.groups.iter().map(|group| (&group.id, runs(&group.id))).collect();
-        self.retries.retain(|group, _| cluster.group(group).is_some());
+            scene.cluster.groups.iter().map(|group| (&group.id, runs(&group.id))).collect();
+        self.retries.retain(|group, _| scene.cluster.group(group).is_some());
 
         let intents = &next.intents;
         let mut tried = Vec::new();
         for (group, runs) in groups {
             // The last placement says where the group stands.
-            let choice = self.placement.groups.get(group);
+            let choice = last.choice(group);
             let nowhere = choice.is_some_and(|choice| choice.node.is_none() && !choice.wait);
             let wanted = !intents.in_maintenance(group) && !intents.stops(group);
             let failures = next.failures.get(group).into_iter().flatten();
@@ -74,7 +75,7 @@ impl Planner {
 
         let backoffs = self.retries.values().map(|retry| &retry.backoff);
         let times = backoffs.flat_map(|backoff| [backoff.at, backoff.trusted_at()]);
-        let wake_up = times.flatten().filter(|at| *at > now).min();
+        let next_check = times.flatten().filter(|at| *at > now).min();
         for (group, pause) in tried {
             if let Some(nodes) = next.failures.get_mut(&group) {
                 nodes.retain(|_, failures| !may_be_retried(failures));
@@ -82,10 +83,16 @@ impl Planner {
             next.failures.retain(|_, nodes| !nodes.is_empty());
             out.event(EventData::Retrying { group, next_in: pause });
         }
-        self.plan_again_at(wake_up);
+        wake_up.at(next_check);
     }
 
-    /// [`crate::placement::Situation::retried`].
+    /// An edit may have repaired these groups, so their pauses begin anew.
+    pub(crate) fn forget_retries(&mut self, edited: &[GroupId]) {
+        self.retries.retain(|group, _| !edited.contains(group));
+    }
+
+    /// The groups that were retried and have not proved themselves yet, each with the nodes on
+    /// which it had failed.
     pub(crate) fn retried(&self, now: Time) -> SortedMap<GroupId, SortedSet<NodeId>> {
         let is_doubted = |retry: &Retry| {
             retry.backoff.trusted_at().is_none_or(|at| now < at) && Rule::RetryMovesNothing.holds()

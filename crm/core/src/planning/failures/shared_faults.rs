@@ -1,24 +1,18 @@
 //! If a health check fails on one node after the other, and then passes without a restart, the cause
 //! was on none of them. The failures that it has left on the other nodes are forgotten.
 
-use crate::consensus::View;
+use super::FailureHistory;
 use crate::data::packet::GroupPhase;
 use crate::data::record::Record;
-use crate::local_groups::LocalGroups;
-use crate::planning::Planner;
+use crate::planning::scene::Scene;
 use crate::types::id::NodeId;
 
-impl Planner {
-    pub(crate) fn forget_shared_faults(
-        &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
-        next: &mut Record,
-    ) {
+impl FailureHistory {
+    pub(super) fn forget_shared_faults(&mut self, scene: Scene<'_>, next: &mut Record) {
         let before = std::mem::take(&mut self.tolerated);
         let Record { grants, failures, .. } = next;
         for (id, failed_nodes) in failures.iter_mut() {
-            let report = |node: &NodeId| local.report_of(view, node)?.groups.get(id);
+            let report = |node: &NodeId| scene.report_of(node)?.groups.get(id);
             let failing = |node: &NodeId| {
                 let fault = report(node)?.check_fault.as_ref()?;
                 fault.health.is_failing().then_some(&fault.resource)

@@ -4,12 +4,10 @@
 //! stop it when the maintenance ends.
 
 use super::stop_proof::MayRun;
-use crate::consensus::View;
 use crate::data::packet::GroupPhase;
 use crate::data::record::Record;
-use crate::local_groups::LocalGroups;
-use crate::model::Cluster;
 use crate::placement::{Choice, NodeSituation};
+use crate::planning::scene::Scene;
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
 
@@ -17,17 +15,15 @@ use crm_collections::SortedMap;
 ///
 /// A grant starts nothing during a maintenance. Afterwards the owner waits for the other nodes to
 /// check their copies again, as every owner does (R22).
-pub(crate) fn adopting_node(
-    view: View<'_>,
-    local: &LocalGroups,
+pub(super) fn adopting_node(
+    scene: Scene<'_>,
     next: &Record,
-    cluster: &Cluster,
     (group, choice): (&GroupId, &Choice),
     nodes: &SortedMap<NodeId, NodeSituation>,
     may_run: &MayRun,
 ) -> Option<NodeId> {
     // The primary of a managed service is chosen by its ledger.
-    if next.intents.stops(group) || cluster.managed_by(group).is_some() {
+    if next.intents.stops(group) || scene.cluster.managed_by(group).is_some() {
         return None;
     }
     let is_expected =
@@ -37,7 +33,7 @@ pub(crate) fn adopting_node(
     }
 
     let node = may_run.only_on(group)?;
-    let phase = local.last_report(view, node)?.groups.get(group)?.phase;
+    let phase = scene.last_report(node)?.groups.get(group)?.phase;
     let runs = !matches!(phase, GroupPhase::Unknown | GroupPhase::StopFailed);
     let is_possible =
         choice.verdicts.iter().any(|verdict| verdict.node == *node && verdict.possible);

@@ -3,16 +3,17 @@
 
 use crate::consensus::View;
 use crate::data::packet::{GroupPhase, Report};
-use crate::local_groups::LocalGroups;
 use crate::membership::peer::ProofBy;
-use crate::planning::voters::watchdog_proof::is_proved_reset;
+use crate::planning::scene::Scene;
+use crate::planning::voters::is_proved_reset;
 use crate::types::id::{GroupId, NodeId};
 
 /// The most nodes that are named. Silent nodes come first.
 const NAMED_MAX: usize = 6;
 
 /// One line for each node, such as `alpha: silent for 2.8s, proved dead by its device`.
-pub(crate) fn evidence(view: View<'_>, local: &LocalGroups, group: &GroupId) -> Vec<String> {
+pub(super) fn evidence(scene: Scene<'_>, group: &GroupId) -> Vec<String> {
+    let view = scene.view;
     let mut clauses: Vec<(bool, String)> = view
         .peers()
         .iter()
@@ -20,7 +21,8 @@ pub(crate) fn evidence(view: View<'_>, local: &LocalGroups, group: &GroupId) -> 
         .map(|(name, peer)| (peer.alive, evidence_of(view, name, group)))
         .collect();
     // The reader may be on another node.
-    let own = format!("{}: the coordinator, {}", view.env.id, reported(local.report(), group));
+    let own =
+        format!("{}: the coordinator, {}", view.env.id, reported(scene.local.report(), group));
     clauses.push((false, own));
     clauses.sort_by_key(|(alive, _)| *alive);
     let more = clauses.len().saturating_sub(NAMED_MAX);

@@ -1,41 +1,42 @@
 //! A move that is given up names its cause: in `crm why`, and for a while in the group's status.
 
+use super::Moves;
 use super::evidence::evidence;
-use crate::consensus::View;
 use crate::data::record::Record;
 use crate::data::status::{Decision, Reason, Reasons};
-use crate::local_groups::LocalGroups;
-use crate::placement::Placement;
-use crate::planning::Planner;
+use crate::placement::{Hold, Holds, Placement};
+use crate::planning::scene::Scene;
+use crate::planning::wake_up::WakeUp;
 use crate::types::time::Span;
 
 /// `crm migrate` reports the cause when the group runs again.
 const SHOWN_FOR: Span = Span::secs(60);
 
-impl Planner {
-    pub(crate) fn explain_given_up_moves(
+impl Moves {
+    /// Returns the causes that the status shows now.
+    pub(crate) fn note_given_up_moves(
         &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
+        scene: Scene<'_>,
         next: &Record,
-        placement: &mut Placement,
-    ) {
-        let now = view.env.now;
+        placement: &Placement,
+        wake_up: &mut WakeUp,
+    ) -> Holds {
+        let (now, choices) = (scene.now(), placement.groups());
         self.given_up.retain(|group, (_, until)| {
-            now < *until && placement.groups.get(group).is_some_and(|choice| choice.step.is_none())
+            now < *until && choices.get(group).is_some_and(|choice| choice.step.is_none())
         });
 
-        for (group, choice) in &mut placement.groups {
+        for (group, choice) in choices {
             if let Some(text) = &choice.given_up {
-                let (change, evidence) = ("is not moved".to_owned(), evidence(view, local, group));
+                let (change, evidence) = ("is not moved".to_owned(), evidence(scene, group));
                 let reasons = Reasons(vec![Reason::Other { text: text.clone() }]);
-                self.decided(group, Decision { stamp: next.stamp, change, reasons, evidence });
+                self.remember(group, Decision { stamp: next.stamp, change, reasons, evidence });
                 self.given_up.insert(group.clone(), (text.clone(), now + SHOWN_FOR));
             }
-            if let Some((text, until)) = self.given_up.get(group).cloned() {
-                choice.reason.0.push(Reason::Other { text });
-                self.plan_again_at(Some(until));
-            }
         }
+
+        wake_up.at(self.given_up.values().map(|(_, until)| *until).min());
+        let shown = self.given_up.iter();
+        shown.map(|(group, (why, _))| (group.clone(), Hold::GivenUp { why: why.clone() })).collect()
     }
 }

@@ -1,84 +1,55 @@
 //! Turns placement's choices into the grants of the next record, one safe step at a time (R11).
 
 use super::adoption::adopting_node;
-use super::evidence::evidence;
-use super::placement_input::Survey;
-use super::planned_moves::Scene;
 use super::stop_proof::{MayRun, owner_is_proved_off};
 use crate::consensus::View;
 use crate::data::packet::GroupPhase;
-use crate::data::record::{Grant, GrantState, Intents, Record};
-use crate::data::status::Decision;
-use crate::data::status::event::{EventData, GrantChange, MoveMotive, StopProof};
-use crate::local_groups::LocalGroups;
-use crate::model::{Cluster, Fencing};
-use crate::outbox::Outbox;
-use crate::placement::{Choice, NodeSituation, Placement, removed_resources};
-use crate::planning::copies::early_takeover::early_successor;
-use crate::planning::copies::guards::{guard_new_owners, note_stopped_owner};
-use crate::planning::databases::managed_services;
-use crate::planning::runs::rolling_restart::advance_restarts;
-use crate::planning::{Effect, Planner};
+use crate::data::record::{Grant, GrantState, Record};
+use crate::data::status::event::{GrantChange, StopProof};
+use crate::model::Fencing;
+use crate::placement::{NodeSituation, Placement, removed_resources};
+use crate::planning::copies::{early_successor, note_stopped_owner};
+use crate::planning::scene::Scene;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, Incarnation, NodeId};
-use crm_collections::{SortedMap, SortedSet};
+use crm_collections::SortedMap;
 
-impl Planner {
-    pub(crate) fn change_grants(
-        &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
-        next: &mut Record,
-        cluster: &Cluster,
-        survey: Survey,
-        mut placement: Placement,
-        out: &mut Outbox<Effect>,
-    ) {
-        let Survey { nodes, may_run, .. } = survey;
+/// The nodes as the grants depend on them.
+#[derive(Clone, Copy)]
+pub(crate) struct Nodes<'a> {
+    pub(crate) situations: &'a SortedMap<NodeId, NodeSituation>,
+    pub(crate) may_run: &'a MayRun,
+}
 
-        let stamp = next.stamp;
-        let scene = Scene { view, local, cluster };
-        let preparing = self.note_planned_moves(scene, next, &mut placement);
-        let (decided, awaits_report) =
-            grant_as_placed(scene, next, &placement, &preparing, &nodes, &may_run);
-        guard_new_owners(view, local, next, cluster);
-        self.advance_planned_moves(scene, next, &placement);
-        // The wait for a node's first report can end by time alone.
-        self.plan_again_at(awaits_report.then_some(view.env.now + view.env.timing.keepalive));
-        end_dropped_groups(view, local, next, cluster, &nodes, &may_run);
-        self.count_failbacks(view, next, cluster, &placement, &decided);
-        managed_services::note_chosen_positions(view, local, next);
-        managed_services::note_grants(next, cluster);
-        let awaits_groups = self.awaits_groups(view.env.now, next, &placement);
-        self.recheck_trials(view, local, next, &nodes);
-        advance_restarts(view, local, next, cluster, &nodes, &placement, awaits_groups, out);
-        self.advance_rollouts(view, local, next, cluster, &nodes, awaits_groups);
-
-        self.plan_again_for_absent_nodes(view, next, &nodes);
-        self.plan_again_when_reset(view);
-        for (group, change) in decided {
-            let Some(choice) = placement.groups.get(&group) else { continue };
-            let (reason, motive) =
-                (choice.reason.to_string(), motive(&next.intents, &group, choice));
-            let (reasons, evidence) = (choice.reason.clone(), evidence(view, local, &group));
-            let decision = Decision { stamp, change: change.to_string(), reasons, evidence };
-            self.decided(&group, decision);
-            out.event(EventData::Decided { group, change, motive, reason });
-        }
-        self.keep_placement(view, next, placement);
+impl Nodes<'_> {
+    fn is_online(self, node: &NodeId) -> bool {
+        self.situations.get(node) == Some(&NodeSituation::Online)
     }
+
+    fn can_take_orders(self, node: &NodeId) -> bool {
+        matches!(self.situations.get(node), Some(NodeSituation::Online | NodeSituation::Joining))
+    }
+}
+
+/// What is to become of a group that has an owner.
+struct Change<'a> {
+    group: &'a GroupId,
+    grant: &'a Grant,
+    /// The node that is to have the group, if any.
+    wanted: Option<NodeId>,
+    /// The group may stop, but must not start yet.
+    must_wait: bool,
 }
 
 /// Takes the next safe step for each configured group. Returns the decisions, for `crm why`,
 /// and whether a grant waits for a node that has not joined yet.
-fn grant_as_placed(
-    Scene { view, local, cluster }: Scene<'_>,
+pub(super) fn grant_as_placed(
+    scene: Scene<'_>,
     next: &mut Record,
     placement: &Placement,
-    preparing: &SortedSet<GroupId>,
-    nodes: &SortedMap<NodeId, NodeSituation>,
-    may_run: &MayRun,
+    nodes: Nodes<'_>,
 ) -> (Vec<(GroupId, GrantChange)>, bool) {
+    let view = scene.view;
     let stamp = next.stamp;
     let mut awaits_report = false;
     let mut decided: Vec<(GroupId, GrantChange)> = Vec::new();
@@ -86,21 +57,21 @@ fn grant_as_placed(
 
     // A new coordinator does not call a move off because its target has not joined the term yet.
     let is_joining = |(name, situation): (&NodeId, &NodeSituation)| {
-        *situation == NodeSituation::Awaited && view.members.is_reachable(view.env, name)
+        *situation == NodeSituation::Awaited && scene.is_reachable(name)
     };
-    let in_office = view.coordinating().map(|term| view.env.now.since(term.elected));
+    let in_office = view.coordinating().map(|term| scene.now().since(term.elected));
     let just_elected = in_office.is_none_or(|span| span < view.env.timing.deadtime);
-    let awaits_members = just_elected && nodes.iter().any(is_joining);
+    let awaits_members = just_elected && nodes.situations.iter().any(is_joining);
 
-    for (group, choice) in &placement.groups {
+    for (group, choice) in placement.groups() {
         let wanted = if choice.stops_for.is_none() { choice.node.clone() } else { None };
         let before = next.grants.get(group).cloned();
         match &before {
             None if next.intents.in_maintenance(group) => {
                 let placed = (group, choice);
                 if let Some(node) =
-                    adopting_node(view, local, next, cluster, placed, nodes, may_run)
-                    && !leftovers.may_run_elsewhere(cluster, group, next)
+                    adopting_node(scene, next, placed, nodes.situations, nodes.may_run)
+                    && !leftovers.may_run_elsewhere(scene.cluster, group, next)
                 {
                     decided.push((group.clone(), GrantChange::Assigned { to: node.clone() }));
                     next.grants.insert(group.clone(), Grant::held(node, stamp));
@@ -110,12 +81,12 @@ fn grant_as_placed(
                 // R22: no grant while the group may run on another node.
                 if let Some(node) = wanted
                     && !choice.wait
-                    && nodes.get(&node) == Some(&NodeSituation::Online)
-                    && !may_run.elsewhere_but(group, &node, &node)
-                    && !leftovers.may_run_elsewhere(cluster, group, next)
+                    && nodes.is_online(&node)
+                    && !nodes.may_run.elsewhere_but(group, &node, &node)
+                    && !leftovers.may_run_elsewhere(scene.cluster, group, next)
                 {
-                    let copy = local.other_copy(view, group, &node);
-                    if copy.or_else(|| local.reported_copy(view, group, &node)).is_some() {
+                    let copy = scene.local.other_copy(view, group, &node);
+                    if copy.or_else(|| scene.local.reported_copy(view, group, &node)).is_some() {
                         awaits_report = true;
                     } else {
                         decided.push((group.clone(), GrantChange::Assigned { to: node.clone() }));
@@ -134,22 +105,10 @@ fn grant_as_placed(
             Some(grant) => {
                 // A group that starts after this one stops first; a proof that the owner is off
                 // needs no order.
-                let in_turn = (choice.stops_after.is_none() && !preparing.contains(group))
-                    || owner_is_proved_off(view, local, next, cluster, group, grant).is_some();
-                if in_turn
-                    && let Some(change) = change_grant(
-                        view,
-                        local,
-                        next,
-                        cluster,
-                        group,
-                        grant,
-                        wanted,
-                        choice.wait,
-                        nodes,
-                        may_run,
-                    )
-                {
+                let in_turn = (choice.stops_after.is_none() && !choice.awaits_prepare)
+                    || owner_is_proved_off(scene, next, group, grant).is_some();
+                let change = Change { group, grant, wanted, must_wait: choice.wait };
+                if in_turn && let Some(change) = change_grant(scene, next, nodes, change) {
                     decided.push((group.clone(), change));
                 }
             }
@@ -162,26 +121,20 @@ fn grant_as_placed(
 }
 
 /// A group that the configuration has dropped ends like any other, and not during maintenance.
-fn end_dropped_groups(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &mut Record,
-    cluster: &Cluster,
-    nodes: &SortedMap<NodeId, NodeSituation>,
-    may_run: &MayRun,
-) {
+pub(super) fn end_dropped_groups(scene: Scene<'_>, next: &mut Record, nodes: Nodes<'_>) {
     if next.intents.maintenance.is_some() {
         return;
     }
-    let dropped = next.grants.keys().filter(|group| cluster.group(group).is_none());
+    let dropped = next.grants.keys().filter(|group| scene.cluster.group(group).is_none());
     for group in Vec::from_iter(dropped.cloned()) {
         let Some(grant) = next.grants.get(&group).cloned() else { continue };
-        // As above. A node that is proved dead gets no authority again while it owns something.
+        // A dead owner does not wait for its turn: it gets no lease again while it owns a group.
         let in_turn = grant.state != GrantState::Held
-            || !stops_later(view, local, next, cluster, &group, nodes)
-            || owner_is_proved_off(view, local, next, cluster, &group, &grant).is_some();
+            || !stops_later(scene, next, &group, nodes)
+            || owner_is_proved_off(scene, next, &group, &grant).is_some();
         if in_turn {
-            change_grant(view, local, next, cluster, &group, &grant, None, false, nodes, may_run);
+            let end = Change { group: &group, grant: &grant, wanted: None, must_wait: false };
+            change_grant(scene, next, nodes, end);
         }
     }
 }
@@ -189,19 +142,12 @@ fn end_dropped_groups(
 /// Whether another dropped group that starts after this one must stop first. As with configured
 /// groups, there is no wait for a silent owner. An owner that has not checked
 /// yet may be running it.
-fn stops_later(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &Record,
-    cluster: &Cluster,
-    group: &GroupId,
-    nodes: &SortedMap<NodeId, NodeSituation>,
-) -> bool {
-    let reports = local.reports(view);
-    let dropped = next.retired.iter().filter(|(other, _)| cluster.group(other).is_none());
+fn stops_later(scene: Scene<'_>, next: &Record, group: &GroupId, nodes: Nodes<'_>) -> bool {
+    let reports = scene.reports();
+    let dropped = next.retired.iter().filter(|(other, _)| scene.cluster.group(other).is_none());
     let after = dropped.filter(|(_, spec)| spec.starts_after.contains(group)).map(|(id, _)| id);
     // R38: a renamed base is a dropped group, and its dependents name only its successor.
-    let dependents = cluster.groups.iter().filter(|dependent| {
+    let dependents = scene.cluster.groups.iter().filter(|dependent| {
         let id = &dependent.id;
         let ends = next.grants.get(id).is_some_and(|grant| grant.state != GrantState::Held);
         let will_end = |base| next.owner(base).is_none() && !next.intents.in_maintenance(id);
@@ -211,12 +157,11 @@ fn stops_later(
     let has_no_owner = |base: &GroupId| next.owner(base).is_none();
     after.chain(dependents.map(|dependent| &dependent.id)).any(|other| {
         let Some(owner) = next.owner(other) else { return false };
-        let is_reachable =
-            matches!(nodes.get(owner), Some(NodeSituation::Online | NodeSituation::Joining));
+        let is_reachable = nodes.can_take_orders(owner);
         let state = reports.get(owner).and_then(|report| report.groups.get(other));
         // R38: a failed stop is awaited only for a group that the stuck one requires.
         let is_required = next.retired.get(other).is_some_and(|it| it.requires.contains(group))
-            || cluster.group(other).is_some_and(|it| it.requires.iter().any(has_no_owner));
+            || scene.cluster.group(other).is_some_and(|it| it.requires.iter().any(has_no_owner));
         let has_yet_to_stop = state.is_none_or(|state| {
             !state.phase.is_stopped() && (is_required || state.phase != GroupPhase::StopFailed)
         });
@@ -236,39 +181,31 @@ fn deaths(view: View<'_>) -> SortedMap<NodeId, Incarnation> {
 
 /// R11 for one group that has an owner. Returns the change, for `crm why`.
 fn change_grant(
-    view: View<'_>,
-    local: &LocalGroups,
+    scene: Scene<'_>,
     next: &mut Record,
-    cluster: &Cluster,
-    group: &GroupId,
-    grant: &Grant,
-    wanted: Option<NodeId>,
-    wait: bool,
-    nodes: &SortedMap<NodeId, NodeSituation>,
-    may_run: &MayRun,
+    nodes: Nodes<'_>,
+    Change { group, grant, wanted, must_wait }: Change<'_>,
 ) -> Option<GrantChange> {
     let (owner, from) = (&grant.owner, grant.owner.clone());
     let stamp = next.stamp;
     let can_start_on = |node: &NodeId| {
-        !wait
-            && nodes.get(node) == Some(&NodeSituation::Online)
-            && !may_run.elsewhere_but(group, node, owner)
+        !must_wait && nodes.is_online(node) && !nodes.may_run.elsewhere_but(group, node, owner)
     };
-    let has_no_copy = |node: &NodeId| local.reported_copy(view, group, node).is_none();
+    let has_no_copy = |node: &NodeId| scene.local.reported_copy(scene.view, group, node).is_none();
 
     // R46: the guard proves nothing to any node but the standby, so it never frees the group.
-    let is_early = early_successor(view, local, next, group).is_some_and(|standby| {
+    let is_early = early_successor(scene, next, group).is_some_and(|standby| {
         wanted.as_ref() == Some(standby) && can_start_on(standby) && has_no_copy(standby)
     });
-    let stop_proof = owner_is_proved_off(view, local, next, cluster, group, grant)
-        .or(is_early.then_some(StopProof::Guarded));
-    if stop_proof == Some(StopProof::Stopped) && note_stopped_owner(view, local, next, group) {
+    let stop_proof =
+        owner_is_proved_off(scene, next, group, grant).or(is_early.then_some(StopProof::Guarded));
+    if stop_proof == Some(StopProof::Stopped) && note_stopped_owner(scene, next, group) {
         // The wanted node was chosen without this stale mark.
         return None;
     }
 
     // R43: a move that is called off during its drain stops nothing. The owner stays the same.
-    let report = local.report_of(view, owner).filter(|report| report.applied >= grant.since);
+    let report = scene.report_of(owner).filter(|report| report.applied >= grant.since);
     if grant.state == GrantState::Ending
         && wanted.as_ref() == Some(owner)
         && report.and_then(|report| report.groups.get(group)).is_some_and(|state| state.can_resume)
@@ -283,7 +220,7 @@ fn change_grant(
     // is wanted back.
     let vacates = grant.state == GrantState::Ending
         && stop_proof.is_some()
-        && cluster.managed_by(group).is_some()
+        && scene.cluster.managed_by(group).is_some()
         && !next.intents.in_maintenance(group);
     if wanted.as_ref() == Some(owner) && !vacates {
         // Ending and wanted back: only after its stop is proved (R11).
@@ -298,7 +235,7 @@ fn change_grant(
         return match wanted.filter(|node| can_start_on(node) && has_no_copy(node)) {
             Some(node) => {
                 let change = GrantChange::Moved { from, to: node.clone(), proof };
-                let held = Grant { deaths: deaths(view), ..Grant::held(node, stamp) };
+                let held = Grant { deaths: deaths(scene.view), ..Grant::held(node, stamp) };
                 next.grants.insert(group.clone(), held);
                 Some(change)
             }
@@ -315,14 +252,13 @@ fn change_grant(
     }
     if !Rule::StopBeforeStart.holds()
         && let Some(node) = wanted
-        && nodes.get(&node) == Some(&NodeSituation::Online)
+        && nodes.is_online(&node)
     {
         next.grants.insert(group.clone(), Grant::held(node, stamp));
         return Some(GrantChange::Released { from, proof: StopProof::Missing });
     }
 
-    let reachable =
-        matches!(nodes.get(owner), Some(NodeSituation::Online | NodeSituation::Joining));
+    let reachable = nodes.can_take_orders(owner);
     if grant.state == GrantState::Held && reachable {
         next.grants.insert(
             group.clone(),
@@ -335,20 +271,19 @@ fn change_grant(
 
 /// When the nodes meet again, a group that was taken on silence becomes a grant like any other:
 /// the newer holder keeps it.
-pub(crate) fn reconcile_taken(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &mut Record,
-    cluster: &Cluster,
-) {
-    if cluster.fencing != Fencing::None || !view.reaches_a_quorum(next) {
+pub(crate) fn reconcile_taken(scene: Scene<'_>, next: &mut Record) {
+    if scene.cluster.fencing != Fencing::None || !scene.view.reaches_a_quorum(next) {
         return;
     }
 
     let stamp = next.stamp;
-    let mut taken: Vec<(GroupId, NodeId)> =
-        local.taken_groups().into_iter().map(|group| (group, view.env.id.clone())).collect();
-    for (name, peer) in view.peers().iter().filter(|(_, peer)| peer.alive) {
+    let mut taken: Vec<(GroupId, NodeId)> = scene
+        .local
+        .taken_groups()
+        .into_iter()
+        .map(|group| (group, scene.view.env.id.clone()))
+        .collect();
+    for (name, peer) in scene.view.peers().iter().filter(|(_, peer)| peer.alive) {
         let Some(heartbeat) = &peer.heartbeat else { continue };
         // A grant that is newer than the record that the taker had applied takes precedence.
         let open = heartbeat.taken.iter().filter(|group| {
@@ -358,19 +293,9 @@ pub(crate) fn reconcile_taken(
     }
 
     for (group, node) in taken {
-        let exempt = cluster.group(&group).is_some_and(|spec| next.moves_on_silence(spec));
+        let exempt = scene.cluster.group(&group).is_some_and(|spec| next.moves_on_silence(spec));
         if exempt && next.owner(&group).is_some_and(|owner| *owner != node) {
             next.grants.insert(group, Grant::held(node, stamp));
         }
-    }
-}
-
-fn motive(intents: &Intents, group: &GroupId, choice: &Choice) -> MoveMotive {
-    match &choice.node {
-        None if intents.cluster_stopped || intents.stopped.contains(group) => {
-            MoveMotive::OperatorStop
-        }
-        Some(node) if intents.pins.get(group) == Some(node) => MoveMotive::OperatorMove,
-        _ => MoveMotive::Placement,
     }
 }

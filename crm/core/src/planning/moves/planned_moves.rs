@@ -3,16 +3,13 @@
 //! The note of a plain move comes and goes with the changes of its grant, so it costs no record of
 //! its own. With `drain`, and during `crm reboot`, it stays until the group runs again.
 
-use crate::consensus::View;
-use crate::data::packet::{GroupPhase, GroupReport};
+use super::Moves;
+use crate::data::packet::GroupPhase;
 use crate::data::planned_move::{FinishedMove, PLANNED_MINOR, PlannedMove};
-use crate::data::record::{GrantState, Record};
-use crate::data::status::Reason;
-use crate::local_groups::LocalGroups;
-use crate::model::{Cluster, Group};
-use crate::placement::{Placement, is_exclusive};
-use crate::planning::Planner;
-use crate::planning::edits::probation::why_unserved;
+use crate::data::record::Record;
+use crate::placement::{Hold, Holds, Placement, is_exclusive};
+use crate::planning::scene::Scene;
+use crate::planning::served::{holder, is_healthy};
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
 use crm_collections::{SortedMap, SortedSet};
@@ -22,41 +19,28 @@ const SUMMARY_MAX: usize = 100;
 
 /// What this coordinator has seen of the moves. It is only displayed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct MoveLog {
+pub(super) struct MoveLog {
     began: SortedMap<GroupId, Time>,
     connections_cut: SortedMap<GroupId, u32>,
 }
 
-/// The inputs of one plan.
-#[derive(Clone, Copy)]
-pub(crate) struct Scene<'a> {
-    pub(crate) view: View<'a>,
-    pub(crate) local: &'a LocalGroups,
-    pub(crate) cluster: &'a Cluster,
-}
-
-impl Planner {
+impl Moves {
     pub(crate) fn connections_cut(&self, group: &GroupId) -> Option<u32> {
         self.move_log.connections_cut.get(group).copied()
     }
 
-    /// A dry run calls no agent, so it waits for neither `prepare` nor the checks of a disk.
-    pub(crate) fn begin_dry_run(&mut self) {
-        self.is_dry_run = true;
-    }
-
-    /// Call it before the grants change. Returns the groups whose stop has to wait.
+    /// Call it before the grants change. Returns the stops that have to wait.
     pub(crate) fn note_planned_moves(
         &mut self,
         scene: Scene<'_>,
         next: &mut Record,
-        placement: &mut Placement,
-    ) -> SortedSet<GroupId> {
+        placement: &Placement,
+    ) -> Holds {
         self.end_moves(scene, next, placement);
         next.moves.retain(|_, planned| planned.has_begun);
 
         let mut waiting = SortedSet::new();
-        for (id, choice) in &placement.groups {
+        for (id, choice) in placement.groups() {
             let Some(owner) = holder(next, id) else { continue };
             let stays = choice.node.as_ref() == Some(owner) && choice.stops_for.is_none();
             if stays || next.moves.contains_key(id) {
@@ -70,7 +54,7 @@ impl Planner {
                 if next.moves.get(*other).is_some_and(|planned| planned.has_begun) {
                     true
                 } else if next.owner(other).is_some() {
-                    scene.is_healthy(next, other)
+                    is_healthy(scene, next, other)
                 } else {
                     !next.failures.contains_key(*other)
                 }
@@ -79,8 +63,8 @@ impl Planner {
                 continue;
             }
 
-            let is_unprepared = scene.report(owner, id).is_some_and(|state| state.is_unprepared);
-            if is_unprepared && !next.intents.stops(id) && !self.is_dry_run {
+            let is_unprepared = scene.group_on(owner, id).is_some_and(|state| state.is_unprepared);
+            if is_unprepared && !next.intents.stops(id) {
                 waiting.extend(related.into_iter().cloned());
             }
             let planned = PlannedMove { from: owner.clone(), ..PlannedMove::default() };
@@ -88,14 +72,11 @@ impl Planner {
         }
 
         waiting.retain(|id| next.moves.get(id).is_some_and(|planned| !planned.has_begun));
-        for (_, choice) in placement.groups.iter_mut().filter(|(id, _)| waiting.contains(*id)) {
-            choice.reason.0.push(Reason::Other { text: "its move is being prepared".to_owned() });
-        }
-        waiting
+        waiting.into_iter().map(|id| (id, Hold::Prepare)).collect()
     }
 
     /// Call it after the grants have changed.
-    pub(crate) fn advance_planned_moves(
+    pub(super) fn advance_planned_moves(
         &mut self,
         scene: Scene<'_>,
         next: &mut Record,
@@ -114,7 +95,7 @@ impl Planner {
             let moving = Vec::from_iter(followers.filter(moves_along).chain([&id]));
             for id in moving {
                 next.moves.insert(id.clone(), PlannedMove { has_begun: true, ..planned.clone() });
-                self.move_log.began.insert(id.clone(), scene.view.env.now);
+                self.move_log.began.insert(id.clone(), scene.now());
             }
         }
         self.end_moves(scene, next, placement);
@@ -126,7 +107,7 @@ impl Planner {
                 continue;
             }
             if planned.connections_cut.is_none() {
-                let report = scene.report(&planned.from, &id);
+                let report = scene.group_on(&planned.from, &id);
                 planned.connections_cut = report.and_then(|state| state.connections_cut);
             }
             if let Some(count) = planned.connections_cut {
@@ -156,7 +137,7 @@ impl Planner {
 
             next.moves.remove(&id);
             let began = self.move_log.began.remove(&id);
-            let outage = began.map(|began| scene.view.env.now.since(began));
+            let outage = began.map(|began| scene.now().since(began));
             if let Some(to) = arrived
                 && let Some(run) = &mut next.reboot
                 && !run.has_ended()
@@ -169,23 +150,9 @@ impl Planner {
     }
 }
 
-/// The group's owner, unless its grant is ending.
-pub(crate) fn holder<'a>(record: &'a Record, group: &GroupId) -> Option<&'a NodeId> {
-    let grant = record.grants.get(group)?;
-    (grant.state == GrantState::Held).then_some(&grant.owner)
-}
-
 impl<'a> Scene<'a> {
-    fn report(self, node: &NodeId, group: &GroupId) -> Option<&'a GroupReport> {
-        self.local.last_report(self.view, node)?.groups.get(group)
-    }
-
-    fn is_reachable(self, node: &NodeId) -> bool {
-        self.view.members.is_reachable(self.view.env, node)
-    }
-
     /// The group of the managed service that this one follows.
-    pub(crate) fn primary_of(self, id: &GroupId) -> Option<&'a GroupId> {
+    pub(super) fn primary_of(self, id: &GroupId) -> Option<&'a GroupId> {
         self.cluster.followed_primary(self.cluster.group(id)?).map(|primary| &primary.id)
     }
 
@@ -203,30 +170,12 @@ impl<'a> Scene<'a> {
         all
     }
 
-    pub(crate) fn is_healthy(self, record: &Record, id: &GroupId) -> bool {
-        let (Some(group), Some(owner)) = (self.cluster.group(id), record.owner(id)) else {
-            return false;
-        };
-        let data = self.local.data_of(self.view, owner, id);
-        let lacks_data = data.is_some_and(|data| data.incomplete);
-        why_unserved(self.view, self.local, record, group).is_none()
-            && !lacks_data
-            && self.has_role(group, owner)
-    }
-
-    fn has_role(self, group: &Group, node: &NodeId) -> bool {
-        let Some(follow) = &group.follow else { return true };
-        let report = self.local.last_report(self.view, node);
-        let role = report.and_then(|report| report.services.get(&follow.service)?.role.as_ref());
-        role.is_some_and(|role| *role == follow.role || Some(role) == follow.otherwise.as_ref())
-    }
-
     /// The node on which the group runs after its stop.
     fn arrival(self, record: &Record, id: &GroupId) -> Option<NodeId> {
         let owner = holder(record, id)?;
         let is_leaving =
             |primary| record.owner(primary) == Some(owner) && holder(record, primary).is_none();
-        let runs = self.report(owner, id)?.phase == GroupPhase::Running;
+        let runs = self.group_on(owner, id)?.phase == GroupPhase::Running;
         (runs && !self.primary_of(id).is_some_and(is_leaving)).then(|| owner.clone())
     }
 
@@ -238,21 +187,21 @@ impl<'a> Scene<'a> {
         id: &GroupId,
         owner: &NodeId,
     ) -> bool {
-        let Some(choice) = placement.groups.get(id) else { return false };
+        let Some(choice) = placement.groups().get(id) else { return false };
         holder(next, id).is_none()
             && choice.wait
             && choice.node.as_ref() == Some(owner)
-            && self.report(owner, id).is_some_and(|state| state.phase.is_stopped())
+            && self.group_on(owner, id).is_some_and(|state| state.phase.is_stopped())
     }
 
     fn has_met_a_failure(self, next: &Record, id: &GroupId, from: &NodeId) -> bool {
         let has_failed = |other: &GroupId| {
             let is_waiting = next.moves.get(other).is_some_and(|planned| !planned.has_begun);
-            is_waiting && !self.is_healthy(next, other)
+            is_waiting && !is_healthy(self, next, other)
         };
         let is_owner_silent = next.owner(id).is_some_and(|owner| !self.is_reachable(owner));
         let has_failed_stop =
-            self.report(from, id).is_some_and(|state| state.phase == GroupPhase::StopFailed);
+            self.group_on(from, id).is_some_and(|state| state.phase == GroupPhase::StopFailed);
         is_owner_silent
             || has_failed_stop
             || next.intents.in_maintenance(id)
@@ -263,7 +212,7 @@ impl<'a> Scene<'a> {
     /// elected.
     fn is_expected(self, next: &Record, placement: &Placement, id: &GroupId) -> bool {
         let lacks_base = || self.related(id).into_iter().any(|other| next.intents.stops(other));
-        let choice = placement.groups.get(id);
+        let choice = placement.groups().get(id);
         if choice.is_some_and(|choice| choice.node.is_some() && !(choice.wait && lacks_base())) {
             return true;
         }
@@ -278,14 +227,14 @@ impl<'a> Scene<'a> {
                 && self.is_reachable(node)
         };
         !next.intents.stops(primary)
-            && (next.moves.contains_key(primary) || !self.is_healthy(next, primary))
+            && (next.moves.contains_key(primary) || !is_healthy(self, next, primary))
             && service.nodes.iter().any(is_candidate)
     }
 
     /// Where the group is going, or else where the primary that it follows is going.
     fn target(self, next: &Record, placement: &Placement, id: &GroupId) -> Option<NodeId> {
         let target_of = |group: &GroupId| {
-            let choice = placement.groups.get(group)?;
+            let choice = placement.groups().get(group)?;
             holder(next, group).or(choice.node.as_ref()).cloned()
         };
         target_of(id).or_else(|| target_of(self.primary_of(id)?))

@@ -1,26 +1,24 @@
 //! The evidence that a group runs neither on its owner nor on any other node (R11, R12, H13, H36).
 
-use crate::consensus::View;
 use crate::data::record::{Grant, GrantState, Record};
 use crate::data::status::event::StopProof;
-use crate::local_groups::LocalGroups;
 use crate::membership::peer::ProofBy;
-use crate::model::{Cluster, Fencing};
+use crate::model::Fencing;
 use crate::placement::NodeSituation;
-use crate::planning::voters::watchdog_proof::is_proved_reset;
+use crate::planning::scene::Scene;
+use crate::planning::voters::is_proved_reset;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
 
 /// Whether the owner is known not to run the group, and how that is known.
 pub(crate) fn owner_is_proved_off(
-    view: View<'_>,
-    local: &LocalGroups,
+    scene: Scene<'_>,
     next: &Record,
-    cluster: &Cluster,
     group: &GroupId,
     grant: &Grant,
 ) -> Option<StopProof> {
+    let view = scene.view;
     let owner = &grant.owner;
     if let Some(proof) = view.peers().get(owner).and_then(|peer| peer.proof.as_ref()) {
         return Some(match proof.by {
@@ -33,7 +31,7 @@ pub(crate) fn owner_is_proved_off(
     }
 
     let report = if *owner == view.env.id {
-        Some(local.report())
+        Some(scene.local.report())
     } else {
         view.peers().get(owner).and_then(|peer| peer.report.as_ref())
     };
@@ -58,9 +56,9 @@ pub(crate) fn owner_is_proved_off(
     let silent = view.peers().get(owner).is_some_and(|peer| {
         !peer.alive && (peer.heard.is_some() || view.env.startup_wait_is_over())
     });
-    let waived = cluster.fencing == Fencing::None
+    let waived = scene.cluster.fencing == Fencing::None
         && !next.armed.contains_key(owner)
-        && cluster.group(group).is_some_and(|spec| next.moves_on_silence(spec));
+        && scene.cluster.group(group).is_some_and(|spec| next.moves_on_silence(spec));
     if waived && silent && view.reaches_a_quorum(next) {
         return Some(StopProof::Silence);
     }
@@ -69,19 +67,14 @@ pub(crate) fn owner_is_proved_off(
 
 /// The reachable nodes that have not reported each group stopped. A node that does not know a
 /// group yet has not probed it.
-pub(crate) fn may_run(
-    view: View<'_>,
-    local: &LocalGroups,
-    nodes: &SortedMap<NodeId, NodeSituation>,
-    cluster: &Cluster,
-) -> MayRun {
+pub(crate) fn may_run(scene: Scene<'_>, nodes: &SortedMap<NodeId, NodeSituation>) -> MayRun {
     let mut may_run = MayRun::default();
-    for (node, report) in local.reports(view) {
+    for (node, report) in scene.reports() {
         if nodes.get(node) == Some(&NodeSituation::Online) {
             for (group, _) in report.groups.iter().filter(|(_, state)| !state.phase.is_stopped()) {
                 may_run.0.entry(group.clone()).or_default().push(node.clone());
             }
-            let all = cluster.groups.iter().map(|group| &group.id);
+            let all = scene.cluster.groups.iter().map(|group| &group.id);
             for group in all.filter(|group| !report.groups.contains_key(*group)) {
                 may_run.0.entry(group.clone()).or_default().push(node.clone());
             }
@@ -96,12 +89,12 @@ pub(crate) struct MayRun(SortedMap<GroupId, Vec<NodeId>>);
 
 impl MayRun {
     /// The node that may run the group, if there is exactly one.
-    pub(crate) fn only_on(&self, group: &GroupId) -> Option<&NodeId> {
+    pub(super) fn only_on(&self, group: &GroupId) -> Option<&NodeId> {
         self.0.get(group).filter(|on| on.len() == 1)?.first()
     }
 
     /// Whether any node other than these two may run the group.
-    pub(crate) fn elsewhere_but(&self, group: &GroupId, node: &NodeId, owner: &NodeId) -> bool {
+    pub(super) fn elsewhere_but(&self, group: &GroupId, node: &NodeId, owner: &NodeId) -> bool {
         self.0.get(group).is_some_and(|on| on.iter().any(|other| other != node && other != owner))
     }
 }

@@ -1,5 +1,6 @@
 //! Takes a run of `crm reboot` from step to step (R44).
 
+use super::Runs;
 use crate::consensus::View;
 use crate::data::packet::GroupPhase;
 use crate::data::reboot::{KEPT_RUN_MINOR, RebootRun, RebootStep};
@@ -7,12 +8,13 @@ use crate::data::record::Record;
 use crate::data::status::Status;
 use crate::data::status::event::EventData;
 use crate::execution::TOLERATED_FREEZE;
-use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, SyncMode};
 use crate::placement::{NodeSituation, Refusal, why_not_empty};
-use crate::planning::Planner;
-use crate::planning::moves::placement_input::situations;
-use crate::planning::moves::planned_moves::{Scene, holder};
+use crate::planning::last_placement::LastPlacement;
+use crate::planning::node_situations::situations;
+use crate::planning::scene::Scene;
+use crate::planning::served::{holder, is_healthy};
+use crate::planning::wake_up::WakeUp;
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
@@ -25,7 +27,7 @@ const SHOWN_FOR: Span = Span::secs(30);
 
 /// What this coordinator has seen of the present step.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct StepWatch {
+pub(super) struct StepWatch {
     since: Stamp,
     began: Time,
     fulfilled_since: Option<Time>,
@@ -40,7 +42,7 @@ enum Progress {
     Failed(String),
 }
 
-impl Planner {
+impl Runs {
     pub(crate) fn reboot_status(&self, record: &Record) -> Option<Box<RebootRun>> {
         let mut run = record.reboot.clone().filter(|run| !run.is_dismissed)?;
         if run.reason.is_none() && self.reboot.since == run.since {
@@ -49,15 +51,16 @@ impl Planner {
         Some(run)
     }
 
-    /// Call it when `next` is otherwise complete.
+    /// Call it when `next` is otherwise complete. Returns an event if a new step begins.
     pub(crate) fn advance_reboot(
         &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
+        scene: Scene<'_>,
         status: &Status,
         next: &mut Record,
+        last: &LastPlacement,
+        wake_up: &mut WakeUp,
     ) -> Option<EventData> {
-        let (now, cluster) = (view.env.now, view.env.config.as_ref()?);
+        let (Scene { view, cluster, .. }, now) = (scene, scene.now());
         if view.all_understand(KEPT_RUN_MINOR) {
             self.reboot.measure_waiting_writes(now, status, next.reboot.as_mut()?);
         }
@@ -67,7 +70,7 @@ impl Planner {
             self.reboot =
                 StepWatch { since: run.since, began: now, frozen_since, ..StepWatch::default() };
         }
-        self.plan_again_at(Some(now + POLL));
+        wake_up.at(Some(now + POLL));
         let (lasted, limit) = (now.since(self.reboot.began), cluster.planned.reboot.timeout);
         if run.has_ended() {
             if lasted >= SHOWN_FOR {
@@ -76,11 +79,10 @@ impl Planner {
             return None;
         }
 
-        let scene = Scene { view, local, cluster };
         run.groups.retain(|id| cluster.group(id).is_some() && !next.intents.stops(id));
         let progress = match interruption(scene, next, &run) {
             Some(why) => Progress::Failed(why),
-            None => self.progress(scene, status, next, &mut run),
+            None => self.progress(scene, status, next, last, &mut run),
         };
         let (step, reason) = match progress {
             Progress::Next(step) => (step, None),
@@ -95,7 +97,6 @@ impl Planner {
             }
         };
 
-        self.instructed = next.stamp;
         run.reason = reason;
         if matches!(step, RebootStep::Done | RebootStep::Cancelled | RebootStep::Failed) {
             self.reboot.end_waits(now, &mut run, |_| true);
@@ -108,16 +109,17 @@ impl Planner {
         scene: Scene<'_>,
         status: &Status,
         next: &Record,
+        last: &LastPlacement,
         run: &mut RebootRun,
     ) -> Progress {
-        let Some(node) = run.node() else { return self.choose_node(scene, status, next, run) };
-        let Scene { view, local, cluster } = scene;
-        if !view.members.is_reachable(view.env, node) {
+        let Some(node) = run.node() else {
+            return self.choose_node(scene, status, next, last, run);
+        };
+        if !scene.is_reachable(node) {
             return Progress::Waits(Some("it is not back yet".to_owned()));
         }
-        let current = local
-            .report_of(view, node)
-            .filter(|report| report.applied >= run.since && !report.leaving);
+        let current =
+            scene.report_of(node).filter(|report| report.applied >= run.since && !report.leaving);
         let Some(report) = current.and_then(|report| report.reboot.as_ref()) else {
             return Progress::Waits(None);
         };
@@ -148,14 +150,14 @@ impl Planner {
         }
 
         let still_here = next.grants.keys().find(|id| next.owner(id) == Some(node));
-        let unhealthy = run.groups.iter().find(|id| !scene.is_healthy(next, id));
-        let waits_for = still_here.or(unhealthy).map(|id| match self.choice(id) {
+        let unhealthy = run.groups.iter().find(|id| !is_healthy(scene, next, id));
+        let waits_for = still_here.or(unhealthy).map(|id| match last.choice(id) {
             Some(choice) => format!("no other node serves {id} yet ({})", choice.reason),
             None => format!("no other node serves {id} yet"),
         });
-        if !self.reboot.is_stable(view.env.now, waits_for.is_none()) {
+        if !self.reboot.is_stable(scene.now(), waits_for.is_none()) {
             Progress::Waits(waits_for)
-        } else if run.step == RebootStep::Moving && cluster.planned.reboot.update.is_some() {
+        } else if run.step == RebootStep::Moving && scene.cluster.planned.reboot.update.is_some() {
             Progress::Next(RebootStep::Updating)
         } else {
             Progress::Next(RebootStep::Rebooting)
@@ -168,59 +170,58 @@ impl Planner {
         scene: Scene<'_>,
         status: &Status,
         next: &Record,
+        last: &LastPlacement,
         run: &mut RebootRun,
     ) -> Progress {
-        let Scene { view, local, cluster } = scene;
         if run.is_cancelled {
             return Progress::Next(RebootStep::Cancelled);
         }
         let next_node = status.next_to_reboot(&run.remaining, |id| run.groups.contains(id));
-        if !self.reboot.is_stable(view.env.now, next_node.is_ok()) {
+        if !self.reboot.is_stable(scene.now(), next_node.is_ok()) {
             return Progress::Waits(next_node.err());
         }
 
         let chosen = next_node.ok().flatten();
         run.remaining.sort_by_key(|node| (Some(node) != chosen.as_ref(), status.reboot_rank(node)));
         let Some(node) = run.remaining.first() else { return Progress::Next(RebootStep::Done) };
-        if let Some(why) = self.why_indispensable(cluster, next, node) {
+        if let Some(why) = why_indispensable(last, scene.cluster, next, node) {
             return Progress::Failed(why);
         }
-        match local.report_of(view, node).and_then(|report| report.reboot.as_ref()) {
+        match scene.report_of(node).and_then(|report| report.reboot.as_ref()) {
             Some(report) => run.boot_id.clone_from(&report.boot_id),
             None => return Progress::Waits(Some(format!("{node} has not reported its boot id"))),
         }
         Progress::Next(RebootStep::Moving)
     }
+}
 
-    /// Why clients would get no service while this node is away.
-    pub(crate) fn why_indispensable(
-        &self,
-        cluster: &Cluster,
-        record: &Record,
-        node: &NodeId,
-    ) -> Option<String> {
-        let is_usable =
-            |other: &&NodeId| *other != node && !record.intents.standby.contains(*other);
-        for service in cluster.managed() {
-            let has_primary = record.owner(&service.group_id()).is_some();
-            let usable_nodes = service.nodes.iter().filter(is_usable).count();
+/// Why clients would get no service while this node is away.
+pub(crate) fn why_indispensable(
+    last: &LastPlacement,
+    cluster: &Cluster,
+    record: &Record,
+    node: &NodeId,
+) -> Option<String> {
+    let is_usable = |other: &&NodeId| *other != node && !record.intents.standby.contains(*other);
+    for service in cluster.managed() {
+        let has_primary = record.owner(&service.group_id()).is_some();
+        let usable_nodes = service.nodes.iter().filter(is_usable).count();
 
-            // With `sync: required`, a primary without a standby blocks every commit.
-            if has_primary && service.sync == SyncMode::Required && usable_nodes < 2 {
-                let id = &service.id;
-                return Some(format!(
-                    "{id} has `sync: required`, and would have no standby without {node}"
-                ));
-            }
+        // With `sync: required`, a primary without a standby blocks every commit.
+        if has_primary && service.sync == SyncMode::Required && usable_nodes < 2 {
+            let id = &service.id;
+            return Some(format!(
+                "{id} has `sync: required`, and would have no standby without {node}"
+            ));
         }
-
-        Some(match why_not_empty(&self.situation(record, cluster)?, node)? {
-            Refusal::NoNode { group } if holder(record, &group) == Some(node) => {
-                format!("only {node} can run {group}")
-            }
-            refusal => format!("without {node}, {refusal}"),
-        })
     }
+
+    Some(match why_not_empty(&last.situation(record, cluster)?, node)? {
+        Refusal::NoNode { group } if holder(record, &group) == Some(node) => {
+            format!("only {node} can run {group}")
+        }
+        refusal => format!("without {node}, {refusal}"),
+    })
 }
 
 impl StepWatch {
@@ -252,9 +253,9 @@ impl StepWatch {
 }
 
 /// Unknown does not count: the owner's daemon may just have restarted.
-fn is_down(Scene { view, local, .. }: Scene<'_>, next: &Record, id: &GroupId) -> bool {
+fn is_down(scene: Scene<'_>, next: &Record, id: &GroupId) -> bool {
     let Some(owner) = holder(next, id) else { return true };
-    let state = local.report_of(view, owner).and_then(|report| report.groups.get(id));
+    let state = scene.report_of(owner).and_then(|report| report.groups.get(id));
     state.is_some_and(|state| state.phase.is_stopped() || state.phase == GroupPhase::Starting)
 }
 

@@ -4,18 +4,18 @@
 //! Each step is in the record, so the restart outlives the command, a daemon's reload and a change
 //! of the coordinator.
 
-use super::rollout::{CopyState, copy_state, update_node};
-use crate::consensus::View;
+use super::copy_states::{CopyState, copy_state};
+use super::rollout::update_node;
 use crate::data::packet::{GroupPhase, Report};
 use crate::data::record::{GrantState, Record, RestartStep, RollingRestart};
 use crate::data::status::NeedState;
 use crate::data::status::event::EventData;
-use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::placement::{NodeSituation, Placement};
-use crate::planning::Effect;
-use crate::planning::moves::placement_input::situations;
+use crate::planning::effect::Effect;
+use crate::planning::node_situations::situations;
+use crate::planning::scene::Scene;
 use crate::types::id::{NodeId, ServiceId};
 use crm_collections::{SortedMap, SortedSet};
 
@@ -31,36 +31,30 @@ enum Next {
 /// The nodes in the order of a restart. A fault in the service's new settings then shows first
 /// where it costs least: on a node where the service is down anyway, or that has none of its
 /// groups.
-pub(crate) fn restart_order(
-    view: View<'_>,
-    local: &LocalGroups,
-    service: &Group,
-    next: &Record,
-    cluster: &Cluster,
-) -> Vec<NodeId> {
-    let (name, reports) = (service.id.as_str(), local.reports(view));
-    let online = situations(view, next, cluster).into_iter();
+pub(crate) fn restart_order(scene: Scene<'_>, service: &Group, next: &Record) -> Vec<NodeId> {
+    let (name, reports) = (service.id.as_str(), scene.reports());
+    let online = situations(scene.view, next, scene.cluster).into_iter();
     let online = online.filter(|(_, situation)| *situation == NodeSituation::Online);
     let mut nodes: Vec<NodeId> = online.map(|(node, _)| node).collect();
     nodes.retain(|node| service.may_run_on(node) && !next.intents.standby.contains(node));
     nodes.sort_by_cached_key(|node| {
         let report = reports.get(node).and_then(|report| report.needs.get(name));
-        let owned = cluster.dependents(name).filter(|group| next.owner(&group.id) == Some(node));
+        let owned =
+            scene.cluster.dependents(name).filter(|group| next.owner(&group.id) == Some(node));
         (report.is_some_and(|need| need.state == NeedState::Healthy), owned.count())
     });
     nodes
 }
 
-pub(crate) fn advance_restarts(
-    view: View<'_>,
-    local: &LocalGroups,
+pub(super) fn advance_restarts(
+    scene: Scene<'_>,
     next: &mut Record,
-    cluster: &Cluster,
     nodes: &SortedMap<NodeId, NodeSituation>,
     placement: &Placement,
     awaits_groups: bool,
     out: &mut Outbox<Effect>,
 ) {
+    let cluster = scene.cluster;
     for (id, mut restart) in std::mem::take(&mut next.intents.rolling) {
         if next.intents.in_maintenance(&id) {
             next.intents.rolling.insert(id, restart);
@@ -82,10 +76,10 @@ pub(crate) fn advance_restarts(
             // This standby may have to take over.
             _ if is_managed && primary.is_none_or(|grant| grant.owner == node) => Next::NodeDone,
             Some(NodeSituation::Online) if restart.step == RestartStep::MoveGroups => {
-                let report = local.report_of(view, &node);
+                let report = scene.report_of(&node);
                 let state = report.map(|report| copy_state(next, &id, &node, report));
                 // A primary that prepares its move still holds its grant.
-                let target = placement.groups.get(&id).and_then(|choice| choice.node.as_ref());
+                let target = placement.groups().get(&id).and_then(|choice| choice.node.as_ref());
                 let waits =
                     (awaits_groups || target == Some(&node)) && state == Some(CopyState::Healthy);
                 if !waits && groups_have_left(spec, &node, report, next, cluster, placement) {
@@ -95,7 +89,7 @@ pub(crate) fn advance_restarts(
                 }
             }
             Some(NodeSituation::Online) if is_managed => {
-                let report = local.report_of(view, &node);
+                let report = scene.report_of(&node);
                 match report.filter(|report| report.applied >= restart.since) {
                     None => Next::Wait,
                     Some(report) if copy_state(next, &id, &node, report) == CopyState::Stopped => {
@@ -107,7 +101,7 @@ pub(crate) fn advance_restarts(
                     },
                 }
             }
-            Some(NodeSituation::Online) => after_report(view, local, spec, &node, &restart),
+            Some(NodeSituation::Online) => after_report(scene, spec, &node, &restart),
             Some(NodeSituation::Joining | NodeSituation::Awaited) => Next::Wait,
             _ => Next::Abort("the node is no longer reachable".to_owned()),
         };
@@ -139,13 +133,12 @@ pub(crate) fn advance_restarts(
 
 /// Only a report that was made under the present step counts.
 fn after_report(
-    view: View<'_>,
-    local: &LocalGroups,
+    scene: Scene<'_>,
     service: &Group,
     node: &NodeId,
     restart: &RollingRestart,
 ) -> Next {
-    let report = local.reports(view).remove(node).filter(|report| report.applied >= restart.since);
+    let report = scene.reports().remove(node).filter(|report| report.applied >= restart.since);
     let Some(report) = report.and_then(|report| report.needs.get(service.id.as_str())) else {
         return Next::Wait;
     };
@@ -187,7 +180,7 @@ fn groups_have_left(
         let Some(grant) = next.grants.get(id).filter(|grant| grant.owner == *node) else {
             return true;
         };
-        let Some(choice) = placement.groups.get(id) else { return false };
+        let Some(choice) = placement.groups().get(id) else { return false };
         let stays = choice.node.as_ref() == Some(node) && !choice.move_is_delayed;
 
         // A group that waits for its base keeps a grant that has ended.

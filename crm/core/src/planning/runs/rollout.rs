@@ -4,185 +4,34 @@
 //! node restarted only while the service works on all nodes that have the new definition. So a
 //! rollout stops at the first node that fails, and a rollback touches only that node.
 
-use crate::consensus::View;
-use crate::data::config_change::Rollout;
-use crate::data::packet::{GroupPhase, Report};
+use super::Runs;
+use super::copy_states::{CopyState, copy_state, copy_states, crashes, working_updated_copies};
+use super::trial::{SHORT_TRIAL, TRIAL_AFTER_A_CRASH, trial};
 use crate::data::record::{GrantState, Record, RestartStep, RollingRestart};
-use crate::data::replication::{Server, SyncState};
 use crate::data::status::NeedState;
-use crate::local_groups::LocalGroups;
-use crate::model::{Cluster, Group, Service};
+use crate::model::{Cluster, Group};
 use crate::placement::NodeSituation;
-use crate::placement::removed_resources::as_recorded;
-use crate::planning::Planner;
-use crate::planning::edits::handovers::{await_removed_services, have_same_agent};
-use crate::planning::edits::probation::{SHORT_TRIAL, trial};
-use crate::planning::edits::renames::{carry_intents, pair_up, rename_in};
-use crate::types::id::{GroupId, NodeId, ServiceId, Stamp};
-use crate::types::time::{Span, Time};
+use crate::planning::instructions::Instructions;
+use crate::planning::scene::Scene;
+use crate::planning::wake_up::WakeUp;
+use crate::types::id::{GroupId, NodeId, ServiceId};
+use crate::types::time::Time;
 use crm_collections::{SortedMap, SortedSet};
-
-/// How long the new definition must work once a copy with it has had to be restarted.
-const TRIAL_AFTER_A_CRASH: Span = Span::secs(60);
 
 /// Why a rollout does not restart the next node yet.
 #[derive(Clone, Debug, Hash)]
-pub(crate) enum RolloutWait {
+pub(super) enum RolloutWait {
     Node(NodeId),
     Trial { ends: Time, crashes: SortedMap<NodeId, u32> },
 }
 
-impl RolloutWait {
-    /// Whether it was only for a node's first report since the edit, which is due or has come.
-    pub(crate) fn is_brief(
-        &self,
-        view: View<'_>,
-        local: &LocalGroups,
-        next: &Record,
-        id: &GroupId,
-        instructed: Stamp,
-    ) -> bool {
-        let RolloutWait::Node(node) = self else { return false };
-        if next.earlier_definition(id, node).is_none() {
-            return false;
-        }
-        let Some(report) = local.report_of(view, node) else { return false };
-        report.applied.epoch == next.stamp.epoch
-            && report.refused_restart(id).is_none()
-            && (report.applied < instructed
-                || copy_state(next, id, node, report) != CopyState::Unknown)
-    }
-}
-
-/// The state of a service on one online node, in the order in which nodes are restarted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum CopyState {
-    Stopped,
-    Unhealthy,
-    Healthy,
-    /// It has not been checked yet, or its stop has failed.
-    Unknown,
-}
-
-/// Notes on which nodes each service runs by another definition than the one in `after`.
-pub(crate) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluster) {
-    let is_managed = |id: &GroupId| before.managed_by(id).or(after.managed_by(id)).is_some();
-    let removed = before.service_groups().filter(|old| after.service_group(&old.id).is_none());
-    let added = after.service_groups().filter(|new| before.service_group(&new.id).is_none());
-    let mut added = Vec::from_iter(added);
-    let without_rollout = added.iter().copied().filter(|new| !next.rollouts.contains_key(&new.id));
-    let mut renames = pair_up(removed.collect(), without_rollout.collect());
-
-    // An added service that is no rename may still replace a removed one.
-    added.retain(|service| {
-        !is_managed(&service.id) && renames.iter().all(|(_, new)| new.id != service.id)
-    });
-    for new in &added {
-        // One rollout for each agent is enough. The other services follow it from node to node.
-        let is_first = added.iter().find(|other| have_same_agent(other, new)) == Some(new);
-        if is_first && let Some(pair) = replacement(next, before, after, &renames, new) {
-            renames.push(pair);
-        }
-    }
-
-    let mut rollouts = std::mem::take(&mut next.rollouts);
-    for old in before.service_groups() {
-        let new_name = renames.iter().find(|(from, _)| from.id == old.id).map(|(_, new)| &new.id);
-        let id = new_name.unwrap_or(&old.id);
-        let mut rollout = rollouts.remove(&old.id).unwrap_or_default();
-        carry_intents(next, &old.id, id);
-        if is_managed(&old.id) {
-            let has_ledger = next.ledgers.contains_key(&ServiceId::new(old.id.as_str()));
-            let is_broken = next.owner(&old.id).is_none() && next.failures.contains_key(&old.id);
-            if after.managed_by(&old.id).is_none() || !has_ledger || is_broken {
-                // There is no working primary to protect.
-                let old_name = (new_name.is_some() && has_ledger).then(|| old.id.clone());
-                let renamed_from = rollout.renamed_from.or(old_name).filter(|name| name != id);
-                rollouts.insert(id.clone(), Rollout { renamed_from, ..Rollout::default() });
-                continue;
-            }
-        } else {
-            for handover in next.handovers.values_mut() {
-                rename_in(&mut handover.from, &old.id, id);
-                rename_in(&mut handover.to, &old.id, id);
-            }
-        }
-
-        let recorded = as_recorded(old.clone());
-        for node in before.nodes.iter().filter(|node| before.has_service_on(&old.id, &node.id)) {
-            rollout.earlier.entry(node.id.clone()).or_insert_with(|| recorded.clone());
-        }
-        if let Some(new) = after.service_group(id) {
-            let mut resources = old.resources.iter().zip(&new.resources);
-            rollout.check_changed |= resources.any(|(old, new)| old.check != new.check);
-        }
-        rollouts.insert(id.clone(), rollout);
-    }
-
-    for (id, mut rollout) in rollouts {
-        let new = after.service_group(&id);
-        // A wrong check restarts a working server, so it is tried on one node first.
-        let has_new_check = rollout.check_changed
-            && after.managed_by(&id).is_none()
-            && new.is_some_and(|new| new.resources.iter().any(|resource| resource.check.is_some()));
-        rollout.earlier.retain(|node, old| {
-            let is_current = !has_new_check && needs_no_restart(after, &id, node, old);
-            let became_a_group = new.is_none() && after.group(&id).is_some();
-            // A node that is removed during a maintenance keeps its copy running.
-            let may_run = after.node(node).is_some() || next.intents.in_maintenance(&id);
-            may_run && !is_current && !became_a_group
-        });
-        if after.managed_by(&id).is_none() {
-            rollout.renamed_from = None;
-        }
-
-        if next.owner(&id).is_some_and(|owner| rollout.earlier.contains_key(owner)) {
-            next.retired.remove(&id);
-        }
-        if let Some(new) = new
-            && let Some(old) = before.service_group(&id)
-            && !new.consists_of(old.resources.iter())
-        {
-            next.intents.rolling.remove(&id);
-        }
-        next.rollouts.insert(id, rollout);
-    }
-    end_rollouts(next);
-    for service in added {
-        await_removed_services(next, after, service);
-    }
-}
-
-/// Chooses a removed and an added service with the agent of `sample`, and makes no claim that they
-/// are the same. The added one's rollout stops the removed one, so those are preferred that most
-/// groups need. A rollback has to continue the rollout that it undoes.
-fn replacement<'a>(
-    next: &Record,
-    before: &'a Cluster,
-    after: &'a Cluster,
-    renames: &[(&Group, &Group)],
-    sample: &Group,
-) -> Option<(&'a Group, &'a Group)> {
-    let only_in = |one: &'a Cluster, other: &'a Cluster| {
-        one.everywhere.iter().filter(move |service| {
-            other.service_group(&service.id).is_none()
-                && have_same_agent(service, sample)
-                && renames.iter().all(|(old, new)| old.id != service.id && new.id != service.id)
-        })
-    };
-    let added = || only_in(after, before).filter(|new| !next.rollouts.contains_key(&new.id));
-    let pairs = only_in(before, after).flat_map(|old| added().map(move |new| (old, new)));
-    pairs.max_by_key(|(old, new)| {
-        let rollout = next.rollouts.get(&old.id);
-        let is_rollback =
-            rollout.is_some_and(|rollout| rollout.earlier.values().any(|old| old.id == new.id));
-        let users = before.dependents(old.id.as_str()).chain(after.dependents(new.id.as_str()));
-        (is_rollback, next.intents.in_maintenance(&old.id), users.count())
-    })
-}
-
 /// Whether a copy that runs by the definition `old` can take the configured one as it is.
-fn needs_no_restart(cluster: &Cluster, id: &GroupId, node: &NodeId, old: &Group) -> bool {
+pub(crate) fn needs_no_restart(
+    cluster: &Cluster,
+    id: &GroupId,
+    node: &NodeId,
+    old: &Group,
+) -> bool {
     cluster.service_group(id).is_some_and(|new| {
         cluster.has_service_on(id, node)
             && new.consists_of(old.resources.iter())
@@ -195,50 +44,6 @@ pub(crate) fn end_rollouts(next: &mut Record) {
         .retain(|_, rollout| !rollout.earlier.is_empty() || rollout.renamed_from.is_some());
 }
 
-/// A configured name under which another service still runs, and that service.
-pub(crate) fn name_in_use<'a>(
-    next: &'a Record,
-    cluster: &Cluster,
-) -> Option<(&'a GroupId, &'a GroupId)> {
-    for (id, rollout) in &next.rollouts {
-        let earlier_names = rollout.earlier.values().map(|old| &old.id);
-        for name in earlier_names.chain(&rollout.renamed_from) {
-            if name != id && cluster.all_groups().any(|group| group.id == *name) {
-                return Some((name, id));
-            }
-        }
-    }
-    None
-}
-
-/// A managed service that is set up and was removed, and one of the same agent that was added. They
-/// may be one database, but that is not certain enough to carry the ledger over.
-pub(crate) fn replaced_database<'a>(
-    next: &Record,
-    before: &'a Cluster,
-    after: &'a Cluster,
-) -> Option<(&'a ServiceId, &'a ServiceId)> {
-    let is_part_of_rename = |name: &GroupId| {
-        next.rollouts.iter().any(|(new, rollout)| {
-            rollout.renamed_from.as_ref().is_some_and(|old| old == name || new == name)
-        })
-    };
-    let is_unmatched = |service: &Service, other: &Cluster| {
-        other.service(&service.id).is_none() && !is_part_of_rename(&service.group_id())
-    };
-
-    for old in before.managed() {
-        let replaces = |new: &&Service| new.agent == old.agent && is_unmatched(new, before);
-        if is_unmatched(old, after)
-            && next.ledgers.contains_key(&old.id)
-            && let Some(new) = after.managed().find(replaces)
-        {
-            return Some((&old.id, &new.id));
-        }
-    }
-    None
-}
-
 /// Gives a node the configured definition. A primary restarts in place, like a changed group.
 pub(crate) fn update_node(next: &mut Record, id: &GroupId, node: &NodeId) {
     let earlier = next.rollouts.get_mut(id).and_then(|rollout| rollout.earlier.remove(node));
@@ -249,52 +54,11 @@ pub(crate) fn update_node(next: &mut Record, id: &GroupId, node: &NodeId) {
     }
 }
 
-pub(crate) fn copy_state(next: &Record, id: &GroupId, node: &NodeId, report: &Report) -> CopyState {
-    let service = ServiceId::new(id.as_str());
-    if let Some(ledger) = next.ledgers.get(&service) {
-        let phase = report.groups.get(id).map(|group| group.phase);
-        let Some(copy) = report.copies.get(&service) else { return CopyState::Unknown };
-        let is_joining = ledger.standing(node) == Some(SyncState::Joining);
-        return match copy.server {
-            Server::Stopped => CopyState::Stopped,
-            Server::Primary if phase == Some(GroupPhase::Running) => CopyState::Healthy,
-            Server::Standby if copy.streams && !is_joining => CopyState::Healthy,
-            _ => CopyState::Unhealthy,
-        };
-    }
-    let Some(need) = report.needs.get(id.as_str()) else { return CopyState::Unknown };
-    match (need.phase.unwrap_or_default(), need.state) {
-        (GroupPhase::Unknown | GroupPhase::StopFailed, _) => CopyState::Unknown,
-        (GroupPhase::Stopped | GroupPhase::Failed, _) => CopyState::Stopped,
-        (GroupPhase::Running, NeedState::Pending | NeedState::Unknown) => CopyState::Unknown,
-        (_, NeedState::Healthy) if !need.wavering => CopyState::Healthy,
-        _ => CopyState::Unhealthy,
-    }
-}
-
-/// Whether a service that has waited for this rollout on the node does not work there.
-fn fails_added_service(
-    next: &Record,
-    cluster: &Cluster,
-    id: &GroupId,
-    (node, report): (&NodeId, &Report),
-) -> bool {
-    let handovers = next.handovers.values().filter(|handover| handover.from.contains(id));
-    handovers.flat_map(|handover| &handover.to).any(|added| {
-        cluster.has_service_on(added, node)
-            && !next.intents.stops(added)
-            && !next.intents.in_maintenance(added)
-            && !next.awaits_former_service(added, node)
-            && copy_state(next, added, node, report) != CopyState::Healthy
-    })
-}
-
-impl Planner {
+impl Runs {
     /// A healthy copy is kept if the new definition crashes while the groups leave its node.
-    pub(crate) fn recheck_trials(
+    pub(super) fn recheck_trials(
         &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
+        scene: Scene<'_>,
         next: &mut Record,
         nodes: &SortedMap<NodeId, NodeSituation>,
     ) {
@@ -304,7 +68,7 @@ impl Planner {
                 return false;
             }
             let online = nodes.iter().filter(|(_, situation)| **situation == NodeSituation::Online);
-            let counts = crashes(view, local, next, id, online.map(|(node, _)| node));
+            let counts = crashes(scene, next, id, online.map(|(node, _)| node));
             let has_crashed = counts.iter().any(|(node, count)| Some(count) > seen.get(node));
             if has_crashed {
                 next.intents.rolling.remove(id);
@@ -313,15 +77,15 @@ impl Planner {
         });
     }
 
-    pub(crate) fn advance_rollouts(
+    pub(super) fn advance_rollouts(
         &mut self,
-        view: View<'_>,
-        local: &LocalGroups,
+        scene: Scene<'_>,
         next: &mut Record,
-        cluster: &Cluster,
         nodes: &SortedMap<NodeId, NodeSituation>,
         awaits_groups: bool,
+        wake_up: &mut WakeUp,
     ) {
+        let cluster = scene.cluster;
         let waits = std::mem::take(&mut self.rollouts);
         let mut services = Vec::from_iter(next.rollouts.keys().cloned());
         services.sort_by_key(|id| cluster.managed_by(id).is_some());
@@ -333,7 +97,7 @@ impl Planner {
                 rollout.earlier.retain(|node, _| cluster.node(node).is_some());
             }
 
-            let states = copy_states(view, local, next, cluster, &id, nodes);
+            let states = copy_states(scene, next, &id, nodes);
             let node = match next_node(next, cluster, &id, &states) {
                 Ok(Some(node)) => node,
                 Ok(None) => continue,
@@ -342,16 +106,16 @@ impl Planner {
                     continue;
                 }
             };
-            let report = local.report_of(view, &node);
+            let report = scene.report_of(&node);
             if report.is_some_and(|report| report.refused_restart(&id).is_some()) {
                 self.rollouts.insert(id, RolloutWait::Node(node));
                 continue;
             }
 
             // The trial of the new definition begins again whenever the crash counts change.
-            let now = view.env.now;
+            let now = scene.now();
             let working = working_updated_copies(next, cluster, &id, &states);
-            let crashes = crashes(view, local, next, &id, states.keys());
+            let crashes = crashes(scene, next, &id, states.keys());
             let ends = match waits.get(&id) {
                 Some(RolloutWait::Trial { ends, crashes: seen }) if *seen == crashes => *ends,
                 _ if working == 0 => now,
@@ -376,7 +140,7 @@ impl Planner {
                 }
                 roll_out_to(next, cluster, &id, node);
             } else {
-                self.plan_again_at((ends > now).then_some(ends));
+                wake_up.at((ends > now).then_some(ends));
                 self.rollouts.insert(id, RolloutWait::Trial { ends, crashes });
             }
         }
@@ -425,6 +189,28 @@ impl Planner {
         restarting
     }
 
+    /// Whether the service's rollout waits for more than a node's first report since the edit.
+    pub(crate) fn is_rollout_held_up(
+        &self,
+        scene: Scene<'_>,
+        next: &Record,
+        id: &GroupId,
+        instructions: &Instructions,
+    ) -> bool {
+        let node = match self.rollouts.get(id) {
+            None => return false,
+            Some(RolloutWait::Trial { .. }) => return true,
+            Some(RolloutWait::Node(node)) => node,
+        };
+        let Some(report) = scene.report_of(node) else { return true };
+        let report_is_due_or_has_come = next.earlier_definition(id, node).is_some()
+            && report.applied.epoch == next.stamp.epoch
+            && report.refused_restart(id).is_none()
+            && (report.applied < instructions.last()
+                || copy_state(next, id, node, report) != CopyState::Unknown);
+        !report_is_due_or_has_come
+    }
+
     /// The node on which the service has to work before its rollout goes on.
     pub(crate) fn rollout_waits_for(&self, service: &GroupId) -> Option<NodeId> {
         match self.rollouts.get(service)? {
@@ -432,64 +218,6 @@ impl Planner {
             RolloutWait::Trial { crashes, .. } => crashes.keys().next().cloned(),
         }
     }
-}
-
-/// The state of the service on each node that is joining, or is online and has reported.
-fn copy_states(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &Record,
-    cluster: &Cluster,
-    id: &GroupId,
-    nodes: &SortedMap<NodeId, NodeSituation>,
-) -> SortedMap<NodeId, CopyState> {
-    let mut states = SortedMap::new();
-    for (node, situation) in nodes {
-        let state = match situation {
-            NodeSituation::Online => {
-                let Some(report) = local.report_of(view, node) else { continue };
-                let is_held_up = fails_added_service(next, cluster, id, (node, report));
-                match copy_state(next, id, node, report) {
-                    CopyState::Healthy if is_held_up => CopyState::Unhealthy,
-                    state => state,
-                }
-            }
-            NodeSituation::Joining => CopyState::Unknown,
-            _ => continue,
-        };
-        states.insert(node.clone(), state);
-    }
-    states
-}
-
-/// On how many nodes the service is healthy with the new definition.
-fn working_updated_copies(
-    next: &Record,
-    cluster: &Cluster,
-    id: &GroupId,
-    states: &SortedMap<NodeId, CopyState>,
-) -> usize {
-    let working = states.iter().filter(|(node, state)| {
-        cluster.has_service_on(id, node)
-            && next.earlier_definition(id, node).is_none()
-            && **state == CopyState::Healthy
-    });
-    working.count()
-}
-
-/// How often the service was restarted after a failure, on the nodes that have the new definition.
-fn crashes<'a>(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &Record,
-    id: &GroupId,
-    nodes: impl Iterator<Item = &'a NodeId>,
-) -> SortedMap<NodeId, u32> {
-    let updated = nodes.filter(|node| next.earlier_definition(id, node).is_none());
-    let counts = updated.filter_map(|node| {
-        Some((node.clone(), local.report_of(view, node)?.needs.get(id.as_str())?.restarts))
-    });
-    counts.filter(|(_, restarts)| *restarts > 0).collect()
 }
 
 fn roll_out_to(next: &mut Record, cluster: &Cluster, id: &GroupId, node: NodeId) {

@@ -1,32 +1,30 @@
 //! Copies with a score: whether their positions let a primary open, and a replica count.
 
-use super::fixture::{COMMITTED, Case, START, Scene};
+use super::fixture::{COMMITTED, Case, Fixture, START};
 use crate::data::record::GrantState::Held;
 use crate::data::replication::{
     CopyReport, Ledger, LogPoint, Position, Server, Standby, SyncState,
 };
 use crate::outbox::Outbox;
-use crate::planning::databases::managed_services::{
-    elect_primaries, note_chosen_positions, note_grants,
-};
-use crate::planning::moves::placement_input::situations;
+use crate::planning::databases::{elect_primaries, note_chosen_positions, note_grants};
+use crate::planning::node_situations::situations;
 use crate::types::time::Span;
 
 /// The primary `a` has started with position 100. It was at 200 when its standby `b` last counted.
-fn restarted() -> Scene {
+fn restarted() -> Fixture {
     let layout = "device a b c | db@a,b:sync=off";
-    let mut scene = Scene::new(layout);
+    let mut fixture = Fixture::new(layout);
     // A field that is in use shows that all nodes understand it.
-    scene.commit(layout, |it| it.ledgers.entry("other".into()).or_default().verified = Some(1));
-    scene.grant("db", "a", Held);
-    *ledger(&mut scene) = Ledger {
+    fixture.commit(layout, |it| it.ledgers.entry("other".into()).or_default().verified = Some(1));
+    fixture.grant("db", "a", Held);
+    *ledger(&mut fixture) = Ledger {
         opened: true,
         standbys: [("b".into(), Standby { standing: SyncState::Near, since: COMMITTED })].into(),
         data_positions: [("b".into(), 200)].into(),
         ..Ledger::new("a".into(), "one")
     };
     for (name, position) in [("a", 100), ("b", 300)] {
-        *copy(&mut scene, name) = CopyReport {
+        *copy(&mut fixture, name) = CopyReport {
             under: COMMITTED,
             server: Server::Standby,
             score: Some(1),
@@ -34,23 +32,23 @@ fn restarted() -> Scene {
             ..CopyReport::default()
         };
     }
-    scene
+    fixture
 }
 
-fn ledger(scene: &mut Scene) -> &mut Ledger {
-    scene.next.ledgers.entry("db".into()).or_default()
+fn ledger(fixture: &mut Fixture) -> &mut Ledger {
+    fixture.next.ledgers.entry("db".into()).or_default()
 }
 
-fn copy<'a>(scene: &'a mut Scene, name: &str) -> &'a mut CopyReport {
-    scene.report(name).copies.entry("db".into()).or_default()
+fn copy<'a>(fixture: &'a mut Fixture, name: &str) -> &'a mut CopyReport {
+    fixture.report(name).copies.entry("db".into()).or_default()
 }
 
-fn plan(scene: &mut Scene) -> Ledger {
-    let Scene { base, local, next, cluster, .. } = scene;
-    let nodes = situations(base.view(), next, cluster);
+fn plan(fixture: &mut Fixture) -> Ledger {
+    let (scene, next, _) = fixture.parts();
+    let nodes = situations(scene.view, next, scene.cluster);
     let to_reboot = Default::default();
-    elect_primaries(base.view(), local, next, cluster, &nodes, &to_reboot, &mut Outbox::new());
-    ledger(scene).clone()
+    elect_primaries(scene, next, &nodes, &to_reboot, &mut Outbox::new());
+    ledger(fixture).clone()
 }
 
 #[test]
@@ -77,9 +75,9 @@ fn r30_a_primary_opens_only_if_no_standby_has_newer_data() {
         ),
     ];
     for ((what, change), opens, is_rolled_back) in cases {
-        let mut scene = restarted();
-        change(&mut scene);
-        let ledger = plan(&mut scene);
+        let mut fixture = restarted();
+        change(&mut fixture);
+        let ledger = plan(&mut fixture);
         assert_eq!(ledger.verified.is_some(), opens, "{what}");
         assert_eq!(ledger.rollback.is_some(), is_rolled_back, "{what}");
     }
@@ -95,12 +93,12 @@ fn r30_the_newer_standby_takes_over_unless_the_restore_may_be_deliberate() {
         (("it returns with less", |s| copy(s, "b").data_position = Some(50)), Some("a")),
     ];
     for ((what, change), expected) in cases {
-        let mut scene = restarted();
-        plan(&mut scene);
-        scene.next.grants.clear();
-        ledger(&mut scene).vacant = Some(COMMITTED);
-        change(&mut scene);
-        let ledger = plan(&mut scene);
+        let mut fixture = restarted();
+        plan(&mut fixture);
+        fixture.next.grants.clear();
+        ledger(&mut fixture).vacant = Some(COMMITTED);
+        change(&mut fixture);
+        let ledger = plan(&mut fixture);
         assert_eq!(
             ledger.rollback.is_none().then_some(ledger.primary.as_str()),
             expected,
@@ -115,44 +113,46 @@ fn r29_a_standby_that_was_chosen_without_a_position_needs_the_recorded_one() {
     for (when_chosen, later, is_refused) in
         [(None, 200, false), (None, 150, true), (Some(150), 150, false), (Some(300), 200, true)]
     {
-        let scene = &mut restarted();
-        scene.grant("db", "b", Held);
-        copy(scene, "b").data_position = when_chosen;
-        note_chosen_positions(scene.base.view(), &scene.local, &mut scene.next);
+        let fixture = &mut restarted();
+        fixture.grant("db", "b", Held);
+        copy(fixture, "b").data_position = when_chosen;
+        let (scene, next, _) = fixture.parts();
+        note_chosen_positions(scene, next);
 
-        copy(scene, "b").data_position = Some(later);
-        assert_eq!(plan(scene).rollback.is_some(), is_refused, "{when_chosen:?}, {later}");
+        copy(fixture, "b").data_position = Some(later);
+        assert_eq!(plan(fixture).rollback.is_some(), is_refused, "{when_chosen:?}, {later}");
     }
 }
 
 #[test]
 fn r29_after_a_failed_promotion_the_former_primary_needs_the_data_of_its_successor() {
-    let choose = |scene: &mut Scene, name: &str| {
-        scene.grant("db", name, Held);
-        note_chosen_positions(scene.base.view(), &scene.local, &mut scene.next);
-        note_grants(&mut scene.next, &scene.cluster);
+    let choose = |fixture: &mut Fixture, name: &str| {
+        fixture.grant("db", name, Held);
+        let (scene, next, _) = fixture.parts();
+        note_chosen_positions(scene, next);
+        note_grants(&mut fixture.next, &fixture.cluster);
     };
 
     for (when_chosen, later, is_refused) in
         [(None, 300, false), (Some(400), 400, false), (None, 0, true), (Some(100), 100, true)]
     {
-        let scene = &mut restarted();
-        choose(scene, "b");
-        copy(scene, "a").data_position = when_chosen;
-        choose(scene, "a");
+        let fixture = &mut restarted();
+        choose(fixture, "b");
+        copy(fixture, "a").data_position = when_chosen;
+        choose(fixture, "a");
 
-        let former = copy(scene, "a");
+        let former = copy(fixture, "a");
         (former.data_position, former.under) = (Some(later), COMMITTED);
-        assert_eq!(plan(scene).rollback.is_some(), is_refused, "{when_chosen:?}, {later}");
+        assert_eq!(plan(fixture).rollback.is_some(), is_refused, "{when_chosen:?}, {later}");
     }
 }
 
 #[test]
 fn r29_an_operators_choice_is_not_undone_in_favour_of_data_that_cannot_be_checked() {
     for (has_positions, may_go_back) in [(false, true), (true, false)] {
-        let scene = &mut restarted();
-        let service = scene.cluster.managed().next().expect("a service").clone();
-        let ledger = ledger(scene);
+        let fixture = &mut restarted();
+        let service = fixture.cluster.managed().next().expect("a service").clone();
+        let ledger = ledger(fixture);
         ledger.data_positions.retain(|_, _| has_positions);
         ledger.force(&"b".into(), &service, COMMITTED);
         assert_eq!(ledger.former.is_some(), may_go_back);
@@ -161,27 +161,27 @@ fn r29_an_operators_choice_is_not_undone_in_favour_of_data_that_cannot_be_checke
 
 #[test]
 fn r29_a_restored_standby_counts_again_when_it_has_regained_its_data() {
-    let mut scene = restarted();
-    ledger(&mut scene).standbys.clear();
-    let primary = copy(&mut scene, "a");
+    let mut fixture = restarted();
+    ledger(&mut fixture).standbys.clear();
+    let primary = copy(&mut fixture, "a");
     (primary.server, primary.data_position) = (Server::Primary, Some(400));
-    copy(&mut scene, "b").streams = true;
+    copy(&mut fixture, "b").streams = true;
     for (position, counts) in [(150, false), (200, true)] {
-        copy(&mut scene, "b").data_position = Some(position);
-        assert_eq!(plan(&mut scene).standing(&"b".into()).is_some(), counts, "{position}");
+        copy(&mut fixture, "b").data_position = Some(position);
+        assert_eq!(plan(&mut fixture).standing(&"b".into()).is_some(), counts, "{position}");
     }
 }
 
 #[test]
 fn a_replica_that_stays_far_behind_does_not_count_until_it_has_caught_up() {
     const FAR: u64 = 100 << 20;
-    fn reach(scene: &mut Scene, name: &str, position: u64) {
-        copy(scene, name).position = Some(Position(position));
+    fn reach(fixture: &mut Fixture, name: &str, position: u64) {
+        copy(fixture, name).position = Some(Position(position));
     }
-    let counts = |scene: &mut Scene| {
-        let Scene { base, local, planner, next, cluster } = scene;
-        planner.survey(base.view(), local, next, cluster, &mut Outbox::new());
-        ledger(scene).standing(&"b".into()).is_some()
+    let counts = |fixture: &mut Fixture| {
+        let (scene, next, planner) = fixture.parts();
+        planner.survey(scene, next, &mut Outbox::new());
+        ledger(fixture).standing(&"b".into()).is_some()
     };
 
     let cases: [(Case, bool); 5] = [
@@ -192,20 +192,21 @@ fn a_replica_that_stays_far_behind_does_not_count_until_it_has_caught_up() {
         (("it receives nothing", |_| {}), false),
     ];
     for ((what, change), expected) in cases {
-        let scene = &mut restarted();
-        (copy(scene, "a").server, copy(scene, "a").data_position) = (Server::Primary, Some(300));
-        copy(scene, "b").streams = true;
-        reach(scene, "a", FAR);
-        reach(scene, "b", 0);
-        assert!(counts(scene));
-        scene.base.env.now = START + Span::secs(30);
-        assert!(counts(scene));
+        let fixture = &mut restarted();
+        (copy(fixture, "a").server, copy(fixture, "a").data_position) =
+            (Server::Primary, Some(300));
+        copy(fixture, "b").streams = true;
+        reach(fixture, "a", FAR);
+        reach(fixture, "b", 0);
+        assert!(counts(fixture));
+        fixture.base.env.now = START + Span::secs(30);
+        assert!(counts(fixture));
 
-        scene.base.env.now = START + Span::secs(60);
-        reach(scene, "a", 2 * FAR);
-        change(scene);
-        assert_eq!(counts(scene), expected, "{what}");
-        reach(scene, "b", 2 * FAR);
-        assert!(counts(scene), "{what}");
+        fixture.base.env.now = START + Span::secs(60);
+        reach(fixture, "a", 2 * FAR);
+        change(fixture);
+        assert_eq!(counts(fixture), expected, "{what}");
+        reach(fixture, "b", 2 * FAR);
+        assert!(counts(fixture), "{what}");
     }
 }

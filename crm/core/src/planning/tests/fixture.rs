@@ -13,7 +13,7 @@ use crate::membership::Membership;
 use crate::membership::peer::{Peer, Proof, ProofBy};
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::planning::Planner;
+use crate::planning::{Planner, Scene};
 use crate::types::id::{Epoch, Incarnation, LinkId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedSet;
@@ -28,11 +28,11 @@ const RUN: Incarnation = Incarnation(1);
 const DISK: StoreId = StoreId(1);
 
 /// Something that a test changes, and its description.
-pub(super) type Case = (&'static str, fn(&mut Scene));
+pub(super) type Case = (&'static str, fn(&mut Fixture));
 
 /// Node `a` started and was elected at [`START`]. All nodes vote, are reachable, have applied
 /// [`COMMITTED`] and run nothing.
-pub(super) struct Scene {
+pub(super) struct Fixture {
     pub(super) base: Base,
     pub(super) local: LocalGroups,
     pub(super) planner: Planner,
@@ -55,23 +55,23 @@ impl Base {
     }
 }
 
-impl Scene {
-    pub(super) fn new(config: &str) -> Scene {
+impl Fixture {
+    pub(super) fn new(config: &str) -> Fixture {
         let cluster = parse(config).unwrap();
         let base = elected(config, &cluster, |_| {});
         let next = base.view().record().unwrap().successor(COMMITTED.epoch);
         let (local, planner) = (idle(base.view()), Planner::new(COMMITTED.epoch));
-        let mut scene = Scene { base, local, planner, next, cluster: cluster.clone() };
+        let mut fixture = Fixture { base, local, planner, next, cluster: cluster.clone() };
         for name in cluster.nodes.iter().map(|node| node.id.as_str()) {
             if name != "a" {
-                scene.meet(name, RUN);
+                fixture.meet(name, RUN);
             }
-            scene.report(name).applied = COMMITTED;
+            fixture.report(name).applied = COMMITTED;
             for group in &cluster.groups {
-                scene.says(name, group.id.as_str(), GroupPhase::Stopped);
+                fixture.says(name, group.id.as_str(), GroupPhase::Stopped);
             }
         }
-        scene
+        fixture
     }
 
     /// Replaces the committed record. All nodes understand the protocol version that it needs.
@@ -154,12 +154,18 @@ impl Scene {
         self.next.grants.get(&group.into()).map(|grant| (grant.owner.as_str(), grant.state))
     }
 
+    /// What a step of planning reads, the record that it writes, and the planner.
+    pub(super) fn parts(&mut self) -> (Scene<'_>, &mut Record, &mut Planner) {
+        let Fixture { base, local, planner, next, cluster } = self;
+        (Scene { view: base.view(), local, cluster }, next, planner)
+    }
+
     pub(super) fn change_grants(&mut self) {
-        let Scene { base, local, planner, next, cluster } = self;
-        let (view, readiness, out) = (base.view(), &Default::default(), &mut Outbox::new());
-        let survey = planner.survey(view, local, next, cluster, out);
-        let placement = planner.place_groups(view, local, readiness, next, cluster, &survey, out);
-        planner.change_grants(view, local, next, cluster, survey, placement, out);
+        let (scene, next, planner) = self.parts();
+        let (readiness, out) = (&Default::default(), &mut Outbox::new());
+        let survey = planner.survey(scene, next, out);
+        let placed = planner.place_groups(scene, readiness, next, &survey, out);
+        planner.change_grants(scene, next, &survey, placed, out);
     }
 
     /// Counts one more failure of a group on a node.

@@ -1,6 +1,6 @@
 //! How reports update a ledger, and which node the ledger allows to become the primary.
 
-use super::fixture::{COMMITTED, Case, EARLIER, Scene};
+use super::fixture::{COMMITTED, Case, EARLIER, Fixture};
 use crate::data::packet::GroupPhase;
 use crate::data::record::GrantState::{Ending, Held};
 use crate::data::replication::{
@@ -9,8 +9,8 @@ use crate::data::replication::{
 };
 use crate::model::{Failback, WaitFor};
 use crate::outbox::Outbox;
-use crate::planning::databases::managed_services::elect_primaries;
-use crate::planning::moves::placement_input::situations;
+use crate::planning::databases::elect_primaries;
+use crate::planning::node_situations::situations;
 use crate::rules::{Rule, without};
 use crate::types::id::NodeId;
 use crate::types::time::Span;
@@ -19,10 +19,10 @@ use std::sync::Arc;
 const SERVED: &str = "device a b c | db@a,b,c:sync=required";
 
 /// `a` is the primary of `db`; `b` and `c` are in sync.
-fn served() -> Scene {
-    let mut scene = Scene::new(SERVED);
-    scene.grant("db", "a", Held);
-    *ledger(&mut scene) = Ledger { opened: true, ..Ledger::new("a".into(), "one") };
+fn served() -> Fixture {
+    let mut fixture = Fixture::new(SERVED);
+    fixture.grant("db", "a", Held);
+    *ledger(&mut fixture) = Ledger { opened: true, ..Ledger::new("a".into(), "one") };
 
     let looked = CopyReport {
         under: COMMITTED,
@@ -30,50 +30,43 @@ fn served() -> Scene {
         position: Some(Position(100)),
         ..CopyReport::default()
     };
-    *copy(&mut scene, "a") = CopyReport { server: Server::Primary, ..looked.clone() };
+    *copy(&mut fixture, "a") = CopyReport { server: Server::Primary, ..looked.clone() };
     for name in ["b", "c"] {
-        *copy(&mut scene, name) =
+        *copy(&mut fixture, name) =
             CopyReport { server: Server::Standby, streams: true, ..looked.clone() };
-        *stream(&mut scene, name) = Stream {
+        *stream(&mut fixture, name) = Stream {
             streams: true,
             awaited: true,
             caught_up: Some(COMMITTED),
             ..Stream::default()
         };
-        stands(&mut scene, name, SyncState::InSync);
+        stands(&mut fixture, name, SyncState::InSync);
     }
-    scene
+    fixture
 }
 
-fn ledger(scene: &mut Scene) -> &mut Ledger {
-    scene.next.ledgers.entry("db".into()).or_default()
+fn ledger(fixture: &mut Fixture) -> &mut Ledger {
+    fixture.next.ledgers.entry("db".into()).or_default()
 }
 
-fn copy<'a>(scene: &'a mut Scene, name: &str) -> &'a mut CopyReport {
-    scene.report(name).copies.entry("db".into()).or_default()
+fn copy<'a>(fixture: &'a mut Fixture, name: &str) -> &'a mut CopyReport {
+    fixture.report(name).copies.entry("db".into()).or_default()
 }
 
 /// The primary's report about a standby.
-fn stream<'a>(scene: &'a mut Scene, name: &str) -> &'a mut Stream {
-    copy(scene, "a").standbys.entry(name.into()).or_default()
+fn stream<'a>(fixture: &'a mut Fixture, name: &str) -> &'a mut Stream {
+    copy(fixture, "a").standbys.entry(name.into()).or_default()
 }
 
-fn stands(scene: &mut Scene, name: &str, standing: SyncState) {
-    ledger(scene).standbys.insert(name.into(), Standby { standing, since: COMMITTED });
+fn stands(fixture: &mut Fixture, name: &str, standing: SyncState) {
+    ledger(fixture).standbys.insert(name.into(), Standby { standing, since: COMMITTED });
 }
 
 /// Brings the ledger up to date. Returns the nodes that may be the primary.
-fn elect(scene: &mut Scene) -> Vec<String> {
-    let nodes = situations(scene.base.view(), &scene.next, &scene.cluster);
-    let elections = elect_primaries(
-        scene.base.view(),
-        &scene.local,
-        &mut scene.next,
-        &scene.cluster,
-        &nodes,
-        &Default::default(),
-        &mut Outbox::new(),
-    );
+fn elect(fixture: &mut Fixture) -> Vec<String> {
+    let nodes = situations(fixture.base.view(), &fixture.next, &fixture.cluster);
+    let (scene, next, _) = fixture.parts();
+    let elections = elect_primaries(scene, next, &nodes, &Default::default(), &mut Outbox::new());
     let words = elections.into_values().flat_map(|election| election.eligible);
     words
         .filter(|(_, word)| word.eligible == Some(true))
@@ -88,23 +81,23 @@ fn promotion_counts_only_once_the_server_was_primary_under_its_grant() {
         (Server::Primary, EARLIER, false),
         (Server::Standby, COMMITTED, false),
     ] {
-        let mut scene = served();
-        ledger(&mut scene).opened = false;
-        let seen = copy(&mut scene, "a");
+        let mut fixture = served();
+        ledger(&mut fixture).opened = false;
+        let seen = copy(&mut fixture, "a");
         (seen.server, seen.under) = (server, under);
-        elect(&mut scene);
-        assert_eq!(ledger(&mut scene).opened, opened, "{server:?} under {under}");
+        elect(&mut fixture);
+        assert_eq!(ledger(&mut fixture).opened, opened, "{server:?} under {under}");
     }
 }
 
 #[test]
 fn a_required_standby_that_is_lost_is_given_up_only_for_another_that_works() {
-    let standing_of_b = |change: fn(&mut Scene)| {
-        let mut scene = served();
-        scene.peer("b").alive = false;
-        change(&mut scene);
-        elect(&mut scene);
-        ledger(&mut scene).standing(&"b".into())
+    let standing_of_b = |change: fn(&mut Fixture)| {
+        let mut fixture = served();
+        fixture.peer("b").alive = false;
+        change(&mut fixture);
+        elect(&mut fixture);
+        ledger(&mut fixture).standing(&"b".into())
     };
     assert_eq!(standing_of_b(|_| {}), None);
     let cases: [Case; 3] = [
@@ -119,74 +112,74 @@ fn a_required_standby_that_is_lost_is_given_up_only_for_another_that_works() {
 
 #[test]
 fn catching_up_clears_a_failure_but_staying_in_sync_does_not() {
-    let mut scene = served();
-    stands(&mut scene, "b", SyncState::Joining);
-    scene.fail("db", "b");
-    scene.fail("db", "c");
-    elect(&mut scene);
-    assert_eq!(scene.failed_on("db"), ["c"]);
+    let mut fixture = served();
+    stands(&mut fixture, "b", SyncState::Joining);
+    fixture.fail("db", "b");
+    fixture.fail("db", "c");
+    elect(&mut fixture);
+    assert_eq!(fixture.failed_on("db"), ["c"]);
 }
 
 #[test]
 fn a_standby_must_stream_to_be_chosen_only_while_the_primary_holds_its_grant() {
-    let mut scene = served();
-    copy(&mut scene, "b").streams = false;
-    assert_eq!(elect(&mut scene), ["a", "c"]);
-    scene.grant("db", "a", Ending);
-    assert_eq!(elect(&mut scene), ["a", "b", "c"]);
+    let mut fixture = served();
+    copy(&mut fixture, "b").streams = false;
+    assert_eq!(elect(&mut fixture), ["a", "c"]);
+    fixture.grant("db", "a", Ending);
+    assert_eq!(elect(&mut fixture), ["a", "b", "c"]);
 }
 
 #[test]
 fn a_vacant_role_is_kept_for_the_last_primary_unless_that_leaves() {
-    let mut scene = served();
-    scene.next.grants.clear();
-    ledger(&mut scene).vacant = Some(COMMITTED);
-    copy(&mut scene, "a").server = Server::Stopped;
-    assert_eq!(elect(&mut scene), ["a"]);
-    scene.next.intents.leaving.insert("a".into());
-    scene.change_grants();
-    assert_eq!(scene.grant_of("db"), Some(("b", Held)));
+    let mut fixture = served();
+    fixture.next.grants.clear();
+    ledger(&mut fixture).vacant = Some(COMMITTED);
+    copy(&mut fixture, "a").server = Server::Stopped;
+    assert_eq!(elect(&mut fixture), ["a"]);
+    fixture.next.intents.leaving.insert("a".into());
+    fixture.change_grants();
+    assert_eq!(fixture.grant_of("db"), Some(("b", Held)));
 }
 
 #[test]
 fn r30_an_old_report_of_an_empty_data_directory_causes_no_failover() {
     for (under, owner) in [(EARLIER, None), (COMMITTED, Some(("b", Held)))] {
-        let mut scene = served();
-        scene.next.grants.clear();
-        ledger(&mut scene).vacant = Some(COMMITTED);
-        *copy(&mut scene, "a") = CopyReport {
+        let mut fixture = served();
+        fixture.next.grants.clear();
+        ledger(&mut fixture).vacant = Some(COMMITTED);
+        *copy(&mut fixture, "a") = CopyReport {
             under,
             server: Server::Stopped,
             data: Data::Empty,
             ..CopyReport::default()
         };
-        scene.change_grants();
-        assert_eq!(scene.grant_of("db"), owner);
+        fixture.change_grants();
+        assert_eq!(fixture.grant_of("db"), owner);
     }
 }
 
 #[test]
 fn the_running_standby_with_the_best_score_comes_before_the_stopped_primary() {
-    let elected = |before_the_stop: fn(&mut Scene)| {
-        let mut scene = Scene::new("device a b c | db@a,b,c:sync=off");
-        scene.grant("db", "a", Held);
-        *ledger(&mut scene) = Ledger::new("a".into(), "one");
+    let elected = |before_the_stop: fn(&mut Fixture)| {
+        let mut fixture = Fixture::new("device a b c | db@a,b,c:sync=off");
+        fixture.grant("db", "a", Held);
+        *ledger(&mut fixture) = Ledger::new("a".into(), "one");
         for (name, server, score) in
             [("a", Server::Primary, 9), ("b", Server::Standby, 1), ("c", Server::Standby, 2)]
         {
             let (under, score) = (COMMITTED, Some(score));
-            *copy(&mut scene, name) =
+            *copy(&mut fixture, name) =
                 CopyReport { under, server, score, streams: true, ..CopyReport::default() };
         }
-        elect(&mut scene);
-        before_the_stop(&mut scene);
-        elect(&mut scene);
+        elect(&mut fixture);
+        before_the_stop(&mut fixture);
+        elect(&mut fixture);
 
-        scene.next.grants.clear();
-        ledger(&mut scene).vacant = Some(COMMITTED);
-        copy(&mut scene, "a").server = Server::Stopped;
-        scene.peer("c").alive = true;
-        elect(&mut scene)
+        fixture.next.grants.clear();
+        ledger(&mut fixture).vacant = Some(COMMITTED);
+        copy(&mut fixture, "a").server = Server::Stopped;
+        fixture.peer("c").alive = true;
+        elect(&mut fixture)
     };
     assert_eq!(elected(|_| {}), ["c"]);
     assert_eq!(elected(|s| copy(s, "c").streams = false), ["c"]);
@@ -195,51 +188,51 @@ fn the_running_standby_with_the_best_score_comes_before_the_stopped_primary() {
 }
 
 /// `a` is the primary with `sync: off`, and `b` is connected and has reached position 100.
-fn asynchronous(score: Option<u64>) -> Scene {
+fn asynchronous(score: Option<u64>) -> Fixture {
     let layout = "device a b c | db@a,b:sync=off";
-    let mut scene = Scene::new(layout);
+    let mut fixture = Fixture::new(layout);
     // A field that is in use shows that all nodes understand it.
-    scene.commit(layout, |record| {
+    fixture.commit(layout, |record| {
         record.ledgers.entry("other".into()).or_default().interrupted.insert("c".into(), COMMITTED);
     });
-    scene.grant("db", "a", Held);
-    *ledger(&mut scene) = Ledger { opened: true, ..Ledger::new("a".into(), "one") };
+    fixture.grant("db", "a", Held);
+    *ledger(&mut fixture) = Ledger { opened: true, ..Ledger::new("a".into(), "one") };
     for (name, server) in [("a", Server::Primary), ("b", Server::Standby)] {
         let (under, position) = (COMMITTED, Some(Position(100)));
-        *copy(&mut scene, name) =
+        *copy(&mut fixture, name) =
             CopyReport { under, server, score, position, streams: true, ..CopyReport::default() };
     }
-    *stream(&mut scene, "b") = Stream { streams: true, near: Some(true), ..Stream::default() };
-    assert_eq!(elect(&mut scene), ["a", "b"]);
-    scene
+    *stream(&mut fixture, "b") = Stream { streams: true, near: Some(true), ..Stream::default() };
+    assert_eq!(elect(&mut fixture), ["a", "b"]);
+    fixture
 }
 
 #[test]
 fn i8_a_standby_is_disconnected_only_if_the_primary_has_outlived_its_link() {
     for (score, outlives) in [(None, false), (None, true), (Some(1), false), (Some(1), true)] {
-        let mut scene = asynchronous(score);
-        copy(&mut scene, "b").streams = false;
-        elect(&mut scene);
+        let mut fixture = asynchronous(score);
+        copy(&mut fixture, "b").streams = false;
+        elect(&mut fixture);
         if outlives {
-            copy(&mut scene, "a").under = scene.next.stamp;
+            copy(&mut fixture, "a").under = fixture.next.stamp;
         }
-        elect(&mut scene);
-        assert_eq!(successors(&mut scene).is_empty(), outlives, "score {score:?}");
+        elect(&mut fixture);
+        assert_eq!(successors(&mut fixture).is_empty(), outlives, "score {score:?}");
     }
 }
 
 #[test]
 fn i8_a_replica_that_has_reconnected_counts_only_once_it_has_caught_up() {
-    let mut scene = asynchronous(Some(1));
+    let mut fixture = asynchronous(Some(1));
     let written = 1 << 30;
-    copy(&mut scene, "a").position = Some(Position(written));
-    assert_eq!(elect(&mut scene), ["a", "b"], "its own report may only be older");
+    copy(&mut fixture, "a").position = Some(Position(written));
+    assert_eq!(elect(&mut fixture), ["a", "b"], "its own report may only be older");
 
-    ledger(&mut scene).standbys.clear();
-    assert_eq!(elect(&mut scene), ["a"]);
+    ledger(&mut fixture).standbys.clear();
+    assert_eq!(elect(&mut fixture), ["a"]);
 
-    copy(&mut scene, "b").position = Some(Position(written - 1_000));
-    assert_eq!(elect(&mut scene), ["a", "b"]);
+    copy(&mut fixture, "b").position = Some(Position(written - 1_000));
+    assert_eq!(elect(&mut fixture), ["a", "b"]);
 }
 
 #[test]
@@ -272,97 +265,97 @@ fn i8_after_a_planned_stop_the_successor_needs_every_write_even_if_the_primary_h
     ];
     for ((what, change), succeeds) in cases {
         for score in [None, Some(1000)] {
-            let mut scene = asynchronous(score);
-            scene.grant("db", "a", Ending);
-            copy(&mut scene, "a").server = Server::Stopped;
-            change(&mut scene);
-            elect(&mut scene);
+            let mut fixture = asynchronous(score);
+            fixture.grant("db", "a", Ending);
+            copy(&mut fixture, "a").server = Server::Stopped;
+            change(&mut fixture);
+            elect(&mut fixture);
             // Only the ledger knows the final position now.
-            *copy(&mut scene, "a") = CopyReport { under: COMMITTED, ..CopyReport::default() };
-            assert_eq!(successors(&mut scene) == ["b"], succeeds, "{what}, score {score:?}");
+            *copy(&mut fixture, "a") = CopyReport { under: COMMITTED, ..CopyReport::default() };
+            assert_eq!(successors(&mut fixture) == ["b"], succeeds, "{what}, score {score:?}");
         }
     }
 }
 
 #[test]
 fn the_first_text_that_a_primary_publishes_stays_until_another_node_has_the_role() {
-    let mut scene = served();
-    let recorded_after = |scene: &mut Scene, name: &str, text: &str| {
-        copy(scene, name).published = Some(text.to_owned());
-        elect(scene);
-        ledger(scene).published.clone()
+    let mut fixture = served();
+    let recorded_after = |fixture: &mut Fixture, name: &str, text: &str| {
+        copy(fixture, name).published = Some(text.to_owned());
+        elect(fixture);
+        ledger(fixture).published.clone()
     };
-    assert_eq!(recorded_after(&mut scene, "a", "before the upgrade"), None);
-    scene.commit(SERVED, |record| {
+    assert_eq!(recorded_after(&mut fixture, "a", "before the upgrade"), None);
+    fixture.commit(SERVED, |record| {
         record.ledgers.entry("other".into()).or_default().published = Some("in use".to_owned());
     });
-    assert_eq!(recorded_after(&mut scene, "a", "first").as_deref(), Some("first"));
-    assert_eq!(recorded_after(&mut scene, "a", "restarted").as_deref(), Some("first"));
+    assert_eq!(recorded_after(&mut fixture, "a", "first").as_deref(), Some("first"));
+    assert_eq!(recorded_after(&mut fixture, "a", "restarted").as_deref(), Some("first"));
 
-    scene.grant("db", "b", Held);
-    assert_eq!(recorded_after(&mut scene, "b", "of a standby"), None);
-    copy(&mut scene, "b").server = Server::Primary;
-    assert_eq!(recorded_after(&mut scene, "b", "second").as_deref(), Some("second"));
+    fixture.grant("db", "b", Held);
+    assert_eq!(recorded_after(&mut fixture, "b", "of a standby"), None);
+    copy(&mut fixture, "b").server = Server::Primary;
+    assert_eq!(recorded_after(&mut fixture, "b", "second").as_deref(), Some("second"));
 }
 
 #[test]
 fn i8_only_the_primary_replaces_its_text_when_it_has_begun_a_new_log() {
-    let mut scene = served();
-    scene.commit(SERVED, |record| {
+    let mut fixture = served();
+    fixture.commit(SERVED, |record| {
         record.ledgers.entry("other".into()).or_default().verified = Some(1);
     });
-    ledger(&mut scene).published = Some("first".to_owned());
-    ledger(&mut scene).data_positions.insert("b".into(), 200);
+    ledger(&mut fixture).published = Some("first".to_owned());
+    ledger(&mut fixture).data_positions.insert("b".into(), 200);
 
     for (name, recorded, positions) in [("b", "first", 1), ("a", "reset", 0)] {
-        copy(&mut scene, name).republished = Some("reset".to_owned());
-        elect(&mut scene);
-        assert_eq!(ledger(&mut scene).published.as_deref(), Some(recorded));
-        assert_eq!(ledger(&mut scene).data_positions.len(), positions);
+        copy(&mut fixture, name).republished = Some("reset".to_owned());
+        elect(&mut fixture);
+        assert_eq!(ledger(&mut fixture).published.as_deref(), Some(recorded));
+        assert_eq!(ledger(&mut fixture).data_positions.len(), positions);
     }
 }
 
 #[test]
 fn only_a_reused_timeline_number_makes_the_copies_on_that_timeline_start_over() {
     for (timeline, renewed) in [(2, vec!["b"]), (3, vec![])] {
-        let mut scene = served();
+        let mut fixture = served();
         let earlier = Promotion { node: "b".into(), timeline: 2, fork: None };
-        (ledger(&mut scene).opened, ledger(&mut scene).promotions) = (false, vec![earlier]);
-        copy(&mut scene, "a").timeline = Some(timeline);
-        copy(&mut scene, "b").timeline = Some(2);
-        elect(&mut scene);
-        assert_eq!(Vec::from_iter(ledger(&mut scene).renew.keys().map(NodeId::as_str)), renewed);
+        (ledger(&mut fixture).opened, ledger(&mut fixture).promotions) = (false, vec![earlier]);
+        copy(&mut fixture, "a").timeline = Some(timeline);
+        copy(&mut fixture, "b").timeline = Some(2);
+        elect(&mut fixture);
+        assert_eq!(Vec::from_iter(ledger(&mut fixture).renew.keys().map(NodeId::as_str)), renewed);
     }
 }
 
 #[test]
 fn unreported_ledger_stays_while_its_service_is_configured_or_retired() {
-    let is_kept = |scene: &mut Scene| {
-        elect(scene);
-        !scene.next.ledgers.is_empty()
+    let is_kept = |fixture: &mut Fixture| {
+        elect(fixture);
+        !fixture.next.ledgers.is_empty()
     };
-    let mut scene = served();
+    let mut fixture = served();
     for name in ["a", "b", "c"] {
-        scene.report(name).copies.clear();
+        fixture.report(name).copies.clear();
     }
-    assert!(is_kept(&mut scene));
-    scene.cluster.services.clear();
-    scene.next.retired.insert("db".into(), Arc::new(scene.cluster.groups.remove(0)));
-    assert!(is_kept(&mut scene));
-    scene.next.retired.clear();
-    assert!(!is_kept(&mut scene));
+    assert!(is_kept(&mut fixture));
+    fixture.cluster.services.clear();
+    fixture.next.retired.insert("db".into(), Arc::new(fixture.cluster.groups.remove(0)));
+    assert!(is_kept(&mut fixture));
+    fixture.next.retired.clear();
+    assert!(!is_kept(&mut fixture));
 }
 
 #[test]
 fn without_the_proof_wait_only_an_unreachable_primary_loses_its_grant() {
     fn granted() -> Vec<String> {
-        let mut scene = Scene::new("device a b c | heard@a,b:sync=on plain silent@b,a:sync=on");
+        let mut fixture = Fixture::new("device a b c | heard@a,b:sync=on plain silent@b,a:sync=on");
         for (group, owner) in [("heard", "a"), ("plain", "b"), ("silent", "b")] {
-            scene.grant(group, owner, Held);
+            fixture.grant(group, owner, Held);
         }
-        scene.peer("b").alive = false;
-        elect(&mut scene);
-        scene.next.grants.keys().map(ToString::to_string).collect()
+        fixture.peer("b").alive = false;
+        elect(&mut fixture);
+        fixture.next.grants.keys().map(ToString::to_string).collect()
     }
     assert_eq!(granted(), ["heard", "plain", "silent"]);
     assert_eq!(without(&[Rule::PromotionAwaitsProof], granted), ["heard", "plain"]);
@@ -370,12 +363,12 @@ fn without_the_proof_wait_only_an_unreachable_primary_loses_its_grant() {
 
 #[test]
 fn r29_a_standby_is_in_sync_only_if_its_own_node_confirms_the_connection() {
-    let standing_of_b = |change: fn(&mut Scene)| {
-        let mut scene = served();
-        stands(&mut scene, "b", SyncState::Joining);
-        change(&mut scene);
-        elect(&mut scene);
-        ledger(&mut scene).standing(&"b".into())
+    let standing_of_b = |change: fn(&mut Fixture)| {
+        let mut fixture = served();
+        stands(&mut fixture, "b", SyncState::Joining);
+        change(&mut fixture);
+        elect(&mut fixture);
+        ledger(&mut fixture).standing(&"b".into())
     };
     assert_eq!(standing_of_b(|_| {}), Some(SyncState::InSync));
     let cases: [Case; 3] = [
@@ -390,35 +383,36 @@ fn r29_a_standby_is_in_sync_only_if_its_own_node_confirms_the_connection() {
 
 #[test]
 fn r29_a_standby_is_promoted_only_with_all_that_was_acknowledged_in_its_name() {
-    let mut scene = served();
-    scene.next.grants.clear();
-    scene.next.intents.leaving.insert("a".into());
+    let mut fixture = served();
+    fixture.next.grants.clear();
+    fixture.next.intents.leaving.insert("a".into());
     let at = |position| LogPoint { timeline: 1, fork: None, position: Position(position) };
     let acknowledged = [("b".into(), at(101)), ("c".into(), at(100))].into();
     let progress = Progress { since: COMMITTED, written: at(101), acknowledged };
-    (ledger(&mut scene).vacant, ledger(&mut scene).progress) = (Some(COMMITTED), Some(progress));
-    assert_eq!(elect(&mut scene), ["a", "c"]);
+    (ledger(&mut fixture).vacant, ledger(&mut fixture).progress) =
+        (Some(COMMITTED), Some(progress));
+    assert_eq!(elect(&mut fixture), ["a", "c"]);
 }
 
 /// Commits wait for `b` or `c`, which have just reported under [`COMMITTED`].
-fn waiting_for_one() -> Scene {
-    let mut scene = served();
-    scene.cluster.services[0].policy.wait_for = WaitFor::One;
+fn waiting_for_one() -> Fixture {
+    let mut fixture = served();
+    fixture.cluster.services[0].policy.wait_for = WaitFor::One;
     for name in ["b", "c"] {
-        copy(&mut scene, name).end = Some(Position(100));
+        copy(&mut fixture, name).end = Some(Position(100));
     }
-    elect(&mut scene);
-    assert!(ledger(&mut scene).waits_for_one());
-    scene.next.stamp.version += 1;
-    scene
+    elect(&mut fixture);
+    assert!(ledger(&mut fixture).waits_for_one());
+    fixture.next.stamp.version += 1;
+    fixture
 }
 
 /// The nodes that may take over once `a` is dead.
-fn successors(scene: &mut Scene) -> Vec<String> {
-    scene.next.grants.clear();
-    ledger(scene).vacant = Some(COMMITTED);
-    scene.next.intents.leaving.insert("a".into());
-    elect(scene).into_iter().filter(|name| name != "a").collect()
+fn successors(fixture: &mut Fixture) -> Vec<String> {
+    fixture.next.grants.clear();
+    ledger(fixture).vacant = Some(COMMITTED);
+    fixture.next.intents.leaving.insert("a".into());
+    elect(fixture).into_iter().filter(|name| name != "a").collect()
 }
 
 #[test]
@@ -440,37 +434,37 @@ fn r32_a_failover_needs_the_final_position_of_every_holder() {
     ];
 
     for (what, change) in cases {
-        let mut scene = waiting_for_one();
-        change(&mut scene);
-        assert_eq!(successors(&mut scene), [""; 0], "{what}");
+        let mut fixture = waiting_for_one();
+        change(&mut fixture);
+        assert_eq!(successors(&mut fixture), [""; 0], "{what}");
     }
 }
 
 #[test]
 fn r32_a_standby_that_left_is_a_holder_until_another_has_passed_the_new_barrier() {
-    let mut scene = waiting_for_one();
-    let first = ledger(&mut scene).quorum.as_ref().map(|quorum| quorum.since);
-    stream(&mut scene, "b").passed = first;
-    scene.peer("c").alive = false;
-    elect(&mut scene);
-    assert_eq!(ledger(&mut scene).awaited().len(), 1);
-    assert!(ledger(&mut scene).holders().contains(&NodeId::new("c")));
-    stream(&mut scene, "b").passed = Some(scene.next.stamp);
-    elect(&mut scene);
-    assert_eq!(successors(&mut scene), ["b"]);
+    let mut fixture = waiting_for_one();
+    let first = ledger(&mut fixture).quorum.as_ref().map(|quorum| quorum.since);
+    stream(&mut fixture, "b").passed = first;
+    fixture.peer("c").alive = false;
+    elect(&mut fixture);
+    assert_eq!(ledger(&mut fixture).awaited().len(), 1);
+    assert!(ledger(&mut fixture).holders().contains(&NodeId::new("c")));
+    stream(&mut fixture, "b").passed = Some(fixture.next.stamp);
+    elect(&mut fixture);
+    assert_eq!(successors(&mut fixture), ["b"]);
 }
 
 #[test]
 fn r32_waiting_for_all_again_holds_only_when_all_have_passed_the_barrier() {
-    let mut scene = waiting_for_one();
-    scene.cluster.services[0].policy.wait_for = WaitFor::All;
+    let mut fixture = waiting_for_one();
+    fixture.cluster.services[0].policy.wait_for = WaitFor::All;
     for name in ["b", "c"] {
-        elect(&mut scene);
-        assert_eq!(ledger(&mut scene).holders().len(), 2);
-        stream(&mut scene, name).passed = Some(scene.next.stamp);
+        elect(&mut fixture);
+        assert_eq!(ledger(&mut fixture).holders().len(), 2);
+        stream(&mut fixture, name).passed = Some(fixture.next.stamp);
     }
-    elect(&mut scene);
-    assert_eq!(ledger(&mut scene).quorum, None);
+    elect(&mut fixture);
+    assert_eq!(ledger(&mut fixture).quorum, None);
 }
 
 #[test]
@@ -480,11 +474,11 @@ fn an_excluded_standby_is_not_promoted_and_does_not_keep_another_from_it() {
         ("never promoted", |s| s.cluster.services[0].policy.never_promote = vec!["c".into()]),
     ];
     for (what, change) in cases {
-        let mut scene = served();
-        change(&mut scene);
-        copy(&mut scene, "c").position = Some(Position(200));
-        assert_eq!(elect(&mut scene), ["a", "b"], "{what}");
-        assert_eq!(successors(&mut scene), ["b"], "{what}");
+        let mut fixture = served();
+        change(&mut fixture);
+        copy(&mut fixture, "c").position = Some(Position(200));
+        assert_eq!(elect(&mut fixture), ["a", "b"], "{what}");
+        assert_eq!(successors(&mut fixture), ["b"], "{what}");
     }
 }
 
@@ -492,22 +486,22 @@ fn an_excluded_standby_is_not_promoted_and_does_not_keep_another_from_it() {
 fn a_failback_waits_for_a_standby_in_sync_and_longer_each_time() {
     // Returns whether the primary is told to stop after each of these pauses.
     let stops = |standing, earlier: u32, pauses: [u64; 2]| {
-        let mut scene = served();
-        let policy = &mut scene.cluster.services[0].policy;
+        let mut fixture = served();
+        let policy = &mut fixture.cluster.services[0].policy;
         (policy.prefer, policy.failback_delay) = (vec!["b".into()], Span::secs(10));
-        let group = &mut scene.cluster.groups[0];
+        let group = &mut fixture.cluster.groups[0];
         group.prefer = ["b", "c", "a"].map(NodeId::new).into();
         (group.failback, group.failback_delay) = (Failback::Auto, Span::secs(10));
 
-        scene.says("a", "db", GroupPhase::Running);
-        stands(&mut scene, "b", standing);
-        stream(&mut scene, "b").caught_up = None;
-        ledger(&mut scene).failbacks.extend((earlier > 0).then(|| ("b".into(), earlier)));
-        scene.change_grants();
+        fixture.says("a", "db", GroupPhase::Running);
+        stands(&mut fixture, "b", standing);
+        stream(&mut fixture, "b").caught_up = None;
+        ledger(&mut fixture).failbacks.extend((earlier > 0).then(|| ("b".into(), earlier)));
+        fixture.change_grants();
         pauses.map(|pause| {
-            scene.base.env.now += Span::secs(pause);
-            scene.change_grants();
-            scene.grant_of("db") == Some(("a", Ending))
+            fixture.base.env.now += Span::secs(pause);
+            fixture.change_grants();
+            fixture.grant_of("db") == Some(("a", Ending))
         })
     };
 

@@ -1,6 +1,6 @@
 //! The steps of `crm reboot`.
 
-use super::fixture::{COMMITTED, EARLIER, Scene};
+use super::fixture::{COMMITTED, EARLIER, Fixture};
 use crate::data::packet::GroupPhase;
 use crate::data::reboot::{RebootRun, RebootStep};
 use crate::data::record::GrantState;
@@ -9,12 +9,12 @@ use crate::types::id::Stamp;
 
 /// Node c was told to reboot in the record `since`, and has not gone down yet. Group g is on b.
 fn next_step(since: Stamp, phase: GroupPhase) -> RebootStep {
-    let mut scene = Scene::new("device a b c | g@b");
-    scene.grant("g", "b", GrantState::Held);
-    scene.says("b", "g", phase);
-    scene.report("c").reboot = Some(Box::default());
-    scene.next.intents.standby.insert("c".into());
-    scene.next.reboot = Some(Box::new(RebootRun {
+    let mut fixture = Fixture::new("device a b c | g@b");
+    fixture.grant("g", "b", GrantState::Held);
+    fixture.says("b", "g", phase);
+    fixture.report("c").reboot = Some(Box::default());
+    fixture.next.intents.standby.insert("c".into());
+    fixture.next.reboot = Some(Box::new(RebootRun {
         remaining: vec!["c".into()],
         step: RebootStep::Rebooting,
         since,
@@ -22,8 +22,8 @@ fn next_step(since: Stamp, phase: GroupPhase) -> RebootStep {
         ..RebootRun::default()
     }));
 
-    let Scene { base, local, planner, next, .. } = &mut scene;
-    planner.advance_reboot(base.view(), local, &Status::default(), next);
+    let (scene, next, planner) = fixture.parts();
+    planner.advance_reboot(scene, &Status::default(), next);
     next.reboot.as_ref().unwrap().step
 }
 

@@ -1,41 +1,36 @@
 //! Which nodes gain a vote, and which lose one.
 
-use super::fixture::{Case, EARLIER, Scene};
+use super::fixture::{Case, EARLIER, Fixture};
 use crate::data::packet::GroupPhase;
 use crate::outbox::Outbox;
+use crate::planning::voters::change_voters;
 use crate::types::id::{Epoch, StoreId};
 
-fn voters(scene: &mut Scene) -> Vec<&str> {
-    scene.planner.change_voters(
-        scene.base.view(),
-        &Default::default(),
-        &scene.local,
-        &mut scene.next,
-        &scene.cluster,
-        &mut Outbox::new(),
-    );
-    scene.next.voters.keys().map(|name| name.as_str()).collect()
+fn voters(fixture: &mut Fixture) -> Vec<&str> {
+    let (scene, next, _) = fixture.parts();
+    change_voters(scene, &Default::default(), next, &mut Default::default(), &mut Outbox::new());
+    fixture.next.voters.keys().map(|name| name.as_str()).collect()
 }
 
 /// In this scene the voters become `changed`; any one of the obstacles leaves them as they are.
 #[track_caller]
-fn changes_unless(scene: fn() -> Scene, changed: &[&str], obstacles: &[Case]) {
-    assert_eq!(voters(&mut scene()), changed);
+fn changes_unless(fixture: fn() -> Fixture, changed: &[&str], obstacles: &[Case]) {
+    assert_eq!(voters(&mut fixture()), changed);
     for (what, obstacle) in obstacles {
-        let mut scene = scene();
-        let before: Vec<_> = scene.next.voters.keys().map(ToString::to_string).collect();
-        obstacle(&mut scene);
-        assert_eq!(voters(&mut scene), before, "{what}");
+        let mut fixture = fixture();
+        let before: Vec<_> = fixture.next.voters.keys().map(ToString::to_string).collect();
+        obstacle(&mut fixture);
+        assert_eq!(voters(&mut fixture), before, "{what}");
     }
 }
 
 #[test]
 fn r14_leaving_node_keeps_its_vote_until_it_reports_leaving_and_runs_nothing() {
     let b_leaves = || {
-        let mut scene = Scene::new("device a b | g");
-        scene.next.intents.leaving.insert("b".into());
-        scene.report("b").leaving = true;
-        scene
+        let mut fixture = Fixture::new("device a b | g");
+        fixture.next.intents.leaving.insert("b".into());
+        fixture.report("b").leaving = true;
+        fixture
     };
     let obstacles: &[Case] = &[
         ("it does not say that it leaves", |s| s.report("b").leaving = false),
@@ -48,11 +43,11 @@ fn r14_leaving_node_keeps_its_vote_until_it_reports_leaving_and_runs_nothing() {
 #[test]
 fn r18_only_a_configured_voter_that_lives_and_follows_is_given_a_vote() {
     let c_joins = || {
-        let mut scene = Scene::new("device a b c | g");
-        scene.next.voters.remove(&"c".into());
-        scene.next.old_voters = scene.next.voters.clone();
-        scene.base.env.now += scene.cluster.timing.rejoin_after;
-        scene
+        let mut fixture = Fixture::new("device a b c | g");
+        fixture.next.voters.remove(&"c".into());
+        fixture.next.old_voters = fixture.next.voters.clone();
+        fixture.base.env.now += fixture.cluster.timing.rejoin_after;
+        fixture
     };
     let obstacles: &[Case] = &[
         ("it is not to vote", |s| s.cluster.nodes[2].voter = false),
@@ -68,9 +63,9 @@ fn r18_only_a_configured_voter_that_lives_and_follows_is_given_a_vote() {
 #[test]
 fn h22_changed_disk_id_costs_the_vote_only_if_current_and_the_rest_can_commit() {
     let c_has_another_disk = || {
-        let mut scene = Scene::new("device a b c | g");
-        scene.beat("c").store = StoreId(2);
-        scene
+        let mut fixture = Fixture::new("device a b c | g");
+        fixture.beat("c").store = StoreId(2);
+        fixture
     };
     let obstacles: &[Case] = &[
         ("it is silent", |s| s.peer("c").alive = false),

@@ -5,130 +5,126 @@ use crate::consensus::quorum::{Weight, weigh};
 use crate::data::packet::Heartbeat;
 use crate::data::record::Record;
 use crate::data::status::event::{EventData, VoteLoss};
-use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, WITNESS};
 use crate::outbox::Outbox;
-use crate::planning::{Effect, Planner};
+use crate::planning::effect::Effect;
+use crate::planning::scene::Scene;
+use crate::planning::wake_up::WakeUp;
 use crate::rules::Rule;
 use crate::types::id::{NodeId, StoreId};
 use crate::types::time::Time;
 use crate::witness_store::client::StoreClient;
 use crm_collections::SortedSet;
 
-impl Planner {
-    /// R19: a voter is removed if it was fenced in a tie, or has left a pair cleanly. R18: a node
-    /// that is configured to vote, follows and is stable is added, one at a time.
-    pub(crate) fn change_voters(
-        &mut self,
-        view: View<'_>,
-        witness_store: &StoreClient,
-        local: &LocalGroups,
-        next: &mut Record,
-        cluster: &Cluster,
-        out: &mut Outbox<Effect>,
-    ) {
-        let proved = view.proved();
-        // A node that is proved dead is off, even if its last heartbeat is recent enough to count
-        // as alive.
-        let alive = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.is_proved_dead());
-        let mut present: SortedSet<NodeId> = alive.map(|(name, _)| name.clone()).collect();
-        present.insert(view.env.id.clone());
-        present.extend(view.confirming_store());
+/// R19: a voter is removed if it was fenced in a tie, or has left a pair cleanly. R18: a node
+/// that is configured to vote, follows and is stable is added, one at a time.
+pub(crate) fn change_voters(
+    scene: Scene<'_>,
+    witness_store: &StoreClient,
+    next: &mut Record,
+    wake_up: &mut WakeUp,
+    out: &mut Outbox<Effect>,
+) {
+    let view = scene.view;
+    let proved = view.proved();
+    // A node that is proved dead is off, even if its last heartbeat is recent enough to count
+    // as alive.
+    let alive = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.is_proved_dead());
+    let mut present: SortedSet<NodeId> = alive.map(|(name, _)| name.clone()).collect();
+    present.insert(view.env.id.clone());
+    present.extend(view.confirming_store());
 
-        let tied = |record: &Record| {
-            matches!(weigh(record, &present, &SortedSet::new(), false), Weight::Tie(_))
-        };
-        let dead: Vec<NodeId> =
-            next.voters.keys().filter(|voter| proved.contains(*voter)).cloned().collect();
-        let may_remove = tied(next) || !Rule::VotesStay.holds();
-        if !dead.is_empty() && may_remove && view.tie_authority() {
-            for node in dead {
-                next.voters.remove(&node);
-            }
-            return;
-        }
-
-        if next.voters.len() == 2 {
-            let leaver = next
-                .voters
-                .keys()
-                .find(|voter| has_left(view, local, next, voter, &present))
-                .cloned();
-            if let Some(leaver) = leaver {
-                next.voters.remove(&leaver);
-                return;
-            }
-        }
-
-        // R14: the node that stays must not depend on a witness that it cannot reach.
-        let parting = view.parting_pair(next);
-        if parting.is_some() && next.voters.len() == 3 {
-            self.plan_again_at(Some(view.env.now + view.env.timing.keepalive));
-        }
-        let parting = parting.filter(|(_, stays)| !view.reaches_witness(stays));
-        // Without the vote of a node that has just exited, the proposal would block all others.
-        let is_still_here = |node: &NodeId| {
-            let heard = view.peers().get(node).and_then(|peer| peer.heard);
-            *node == view.env.id
-                || heard.is_some_and(|at| view.env.now.since(at) <= view.env.timing.keepalive)
-        };
-        let drops_witness = parting.as_ref().is_some_and(|(leaves, _)| {
-            has_left(view, local, next, leaves, &present) && is_still_here(leaves)
-        });
-
-        if let Some((node, cause)) =
-            voter_to_drop(view, witness_store, next, cluster, &present, drops_witness)
-        {
-            out.event(EventData::VoterDropped { node: node.clone(), cause });
+    let tied = |record: &Record| {
+        matches!(weigh(record, &present, &SortedSet::new(), false), Weight::Tie(_))
+    };
+    let dead: Vec<NodeId> =
+        next.voters.keys().filter(|voter| proved.contains(*voter)).cloned().collect();
+    let may_remove = tied(next) || !Rule::VotesStay.holds();
+    if !dead.is_empty() && may_remove && view.tie_authority() {
+        for node in dead {
             next.voters.remove(&node);
+        }
+        return;
+    }
+
+    if next.voters.len() == 2 {
+        let leaver =
+            next.voters.keys().find(|voter| has_left(scene, next, voter, &present)).cloned();
+        if let Some(leaver) = leaver {
+            next.voters.remove(&leaver);
             return;
         }
+    }
 
-        let mut wake_up: Option<Time> = None;
-        let mut added = None;
-        for (name, peer) in view.peers() {
-            let Some(heartbeat) = &peer.heartbeat else { continue };
-            let lacks_vote = cluster.is_voter(name)
-                && next.voters.get(name) != Some(&heartbeat.store)
-                && !next.voters.contains_key(name)
-                && !next.intents.leaving.contains(name);
-            let is_untrusted = peer.forked || peer.rolled_back;
-            if !lacks_vote || !peer.alive || peer.is_proved_dead() || is_untrusted {
-                continue;
-            }
+    // R14: the node that stays must not depend on a witness that it cannot reach.
+    let parting = view.parting_pair(next);
+    if parting.is_some() && next.voters.len() == 3 {
+        wake_up.at(Some(scene.now() + view.env.timing.keepalive));
+    }
+    let parting = parting.filter(|(_, stays)| !view.reaches_witness(stays));
+    // Without the vote of a node that has just exited, the proposal would block all others.
+    let is_still_here = |node: &NodeId| {
+        let heard = view.peers().get(node).and_then(|peer| peer.heard);
+        *node == view.env.id
+            || heard.is_some_and(|at| scene.now().since(at) <= view.env.timing.keepalive)
+    };
+    let drops_witness = parting.as_ref().is_some_and(|(leaves, _)| {
+        has_left(scene, next, leaves, &present) && is_still_here(leaves)
+    });
 
-            let committed = view.coordinating().and_then(|term| term.committed);
-            let follows = committed.is_some_and(|committed| {
-                heartbeat.applied == committed
-                    && heartbeat.stamp == committed
-                    && heartbeat.epoch == view.stored().epoch
-            });
-            let runs_only_its_groups = peer.report.as_ref().is_some_and(|report| {
-                report.groups.iter().all(|(group, state)| {
-                    state.phase.is_stopped() || next.owner(group) == Some(name)
-                })
-            });
-            let stable_at = peer.alive_since + view.env.timing.rejoin_after;
-            if view.env.now < stable_at {
-                wake_up = Some(wake_up.map_or(stable_at, |at| at.min(stable_at)));
-            } else if follows && runs_only_its_groups {
-                added = Some((name.clone(), heartbeat.store));
-                break;
-            }
-        }
-        self.plan_again_at(wake_up);
+    if let Some((node, cause)) =
+        voter_to_drop(view, witness_store, next, scene.cluster, &present, drops_witness)
+    {
+        out.event(EventData::VoterDropped { node: node.clone(), cause });
+        next.voters.remove(&node);
+        return;
+    }
 
-        if added.is_none() && cluster.witness_store.is_some() {
-            added = witness_store
-                .store_to_admit(view, next)
-                .map(|identity| (NodeId::new(WITNESS), identity));
+    let mut next_check: Option<Time> = None;
+    let mut added = None;
+    for (name, peer) in view.peers() {
+        let Some(heartbeat) = &peer.heartbeat else { continue };
+        let lacks_vote = scene.cluster.is_voter(name)
+            && next.voters.get(name) != Some(&heartbeat.store)
+            && !next.voters.contains_key(name)
+            && !next.intents.leaving.contains(name);
+        let is_untrusted = peer.forked || peer.rolled_back;
+        if !lacks_vote || !peer.alive || peer.is_proved_dead() || is_untrusted {
+            continue;
         }
-        if let Some((name, store)) = added
-            && (name.as_str() != WITNESS || parting.is_none())
-        {
-            out.event(EventData::VoterAdded { node: name.clone() });
-            next.voters.insert(name, store);
+
+        let committed = view.coordinating().and_then(|term| term.committed);
+        let follows = committed.is_some_and(|committed| {
+            heartbeat.applied == committed
+                && heartbeat.stamp == committed
+                && heartbeat.epoch == view.stored().epoch
+        });
+        let runs_only_its_groups = peer.report.as_ref().is_some_and(|report| {
+            report
+                .groups
+                .iter()
+                .all(|(group, state)| state.phase.is_stopped() || next.owner(group) == Some(name))
+        });
+        let stable_at = peer.alive_since + view.env.timing.rejoin_after;
+        if scene.now() < stable_at {
+            next_check = Some(next_check.map_or(stable_at, |at| at.min(stable_at)));
+        } else if follows && runs_only_its_groups {
+            added = Some((name.clone(), heartbeat.store));
+            break;
         }
+    }
+    wake_up.at(next_check);
+
+    if added.is_none() && scene.cluster.witness_store.is_some() {
+        added = witness_store
+            .store_to_admit(view, next)
+            .map(|identity| (NodeId::new(WITNESS), identity));
+    }
+    if let Some((name, store)) = added
+        && (name.as_str() != WITNESS || parting.is_none())
+    {
+        out.event(EventData::VoterAdded { node: name.clone() });
+        next.voters.insert(name, store);
     }
 }
 
@@ -188,23 +184,17 @@ fn voter_to_drop(
 /// R14: the node asked to leave, and reported under the present record that it runs nothing.
 /// The remaining voter must be able to lead. A witness never does (R4), so beside one the
 /// leaving node keeps its vote for its return.
-fn has_left(
-    view: View<'_>,
-    local: &LocalGroups,
-    record: &Record,
-    node: &NodeId,
-    present: &SortedSet<NodeId>,
-) -> bool {
+fn has_left(scene: Scene<'_>, record: &Record, node: &NodeId, present: &SortedSet<NodeId>) -> bool {
     record.intents.leaving.contains(node)
         && !record.grants.values().any(|grant| grant.owner == *node)
-        && local.reports(view).get(node).is_some_and(|report| {
+        && scene.reports().get(node).is_some_and(|report| {
             report.leaving && report.groups.values().all(|group| group.phase.is_stopped())
         })
         && record.voters.iter().any(|(other, store)| {
             other != node
                 && other.as_str() != WITNESS
                 && present.contains(other)
-                && (*other == view.env.id || has_the_record(view, other, *store))
+                && (*other == scene.view.env.id || has_the_record(scene.view, other, *store))
         })
 }
 

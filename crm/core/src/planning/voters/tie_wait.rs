@@ -6,6 +6,7 @@ use crate::data::record::{Record, TieWait};
 use crate::data::status::FencingTimes;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Fencing};
+use crate::planning::scene::Scene;
 use crate::types::time::Span;
 
 /// The protocol version that added `Record::tie_wait`.
@@ -14,21 +15,16 @@ const KNOWS_TIE_WAIT: u8 = 3;
 /// Each change takes two record versions, and at most halves or doubles the wait. The nodes of
 /// a tie may hold consecutive records, and the turns by both values must overlap (see
 /// `consensus/fence_slots.rs`).
-pub(crate) fn measure_tie_wait(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &mut Record,
-    cluster: &Cluster,
-) {
-    let Fencing::Devices { delay, fixed, .. } = &cluster.fencing else {
+pub(crate) fn measure_tie_wait(scene: Scene<'_>, next: &mut Record) {
+    let Fencing::Devices { delay, fixed, .. } = &scene.cluster.fencing else {
         next.tie_wait = TieWait::default();
         return;
     };
-    if *fixed || !may_tie(cluster) {
+    if *fixed || !may_tie(scene.cluster) {
         next.tie_wait = TieWait::default();
         return;
     }
-    if !view.all_understand(KNOWS_TIE_WAIT) {
+    if !scene.view.all_understand(KNOWS_TIE_WAIT) {
         return;
     }
 
@@ -39,8 +35,8 @@ pub(crate) fn measure_tie_wait(
         return;
     }
 
-    let bound = cluster.fencing.worst_case().max(*delay);
-    let Some(wanted) = wanted_tie_wait(view, local, cluster, bound) else { return };
+    let bound = scene.cluster.fencing.worst_case().max(*delay);
+    let Some(wanted) = wanted_tie_wait(scene, bound) else { return };
     // The nodes report only changes that are worth a record.
     if wanted != now {
         let wanted = wanted.clamp(Span(now.0 / 2), now * 2);
@@ -50,19 +46,14 @@ pub(crate) fn measure_tie_wait(
 
 /// The wait for the slowest device. `None` until every node that may have to use one has
 /// reported its measurement.
-fn wanted_tie_wait(
-    view: View<'_>,
-    local: &LocalGroups,
-    cluster: &Cluster,
-    bound: Span,
-) -> Option<Span> {
-    let reports = local.reports(view);
+fn wanted_tie_wait(scene: Scene<'_>, bound: Span) -> Option<Span> {
+    let reports = scene.reports();
     let mut slowest = Span::ZERO;
-    for node in cluster.nodes.iter().filter(|node| node.voter) {
+    for node in scene.cluster.nodes.iter().filter(|node| node.voter) {
         let act = reports.get(&node.id)?.devices_act;
         slowest = slowest.max(if act == Span::ZERO { bound } else { act });
     }
-    Some(cluster.timing.tie_wait(slowest).min(bound))
+    Some(scene.cluster.timing.tie_wait(slowest).min(bound))
 }
 
 /// For the status; `None` without devices.

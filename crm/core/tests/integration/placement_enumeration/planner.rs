@@ -84,7 +84,7 @@ impl<'a> Planner<'a> {
 
         let mut answer = Answer::default();
         for (group, spec) in self.cluster.groups.iter().enumerate() {
-            let choice = &placement.groups[&spec.id];
+            let choice = &placement.groups()[&spec.id];
             answer[group] = Choice {
                 node: self.cluster.nodes.iter().position(|it| Some(&it.id) == choice.node.as_ref()),
                 wait: choice.wait,
@@ -94,9 +94,9 @@ impl<'a> Planner<'a> {
             };
         }
 
-        let known = self.memories.iter().position(|steps| *steps == placement.steps);
+        let known = self.memories.iter().position(|steps| steps == placement.steps());
         let memory = known.unwrap_or_else(|| {
-            self.memories.push(placement.steps);
+            self.memories.push(placement.steps().clone());
             self.memories.len() - 1
         });
         (answer, memory)

@@ -19,8 +19,8 @@ fn the_same_situation_gives_the_same_answer_for_every_group() {
         let world = World::random(seed);
         let placement = world.place();
         assert_eq!(placement, world.clone().place(), "seed {seed}");
-        assert_eq!(placement.groups.len(), world.cluster.groups.len(), "seed {seed}");
-        for (id, choice) in &placement.groups {
+        assert_eq!(placement.groups().len(), world.cluster.groups.len(), "seed {seed}");
+        for (id, choice) in placement.groups() {
             assert!(!choice.reason.0.is_empty(), "seed {seed}: no reason for {id}");
             assert_eq!(choice.verdicts.len(), world.cluster.nodes.len(), "seed {seed}: {id}");
         }
@@ -32,7 +32,7 @@ fn no_group_is_placed_on_an_ineligible_node() {
     let mut given = 0;
     for seed in 0..SEEDS {
         let world = World::random(seed);
-        for (id, choice) in &world.place().groups {
+        for (id, choice) in world.place().groups() {
             let (Some(node), Some(group)) = (&choice.node, world.cluster.group(id)) else {
                 continue;
             };
@@ -57,7 +57,7 @@ fn a_group_that_runs_well_is_not_moved_without_a_cause() {
         let placement = world.place();
         for group in &world.cluster.groups {
             let Some(grant) = world.grants.get(&group.id) else { continue };
-            let choice = &placement.groups[&group.id];
+            let choice = &placement.groups()[&group.id];
             if choice.node.as_ref() == Some(&grant.owner) {
                 kept += 1;
                 continue;
@@ -115,7 +115,7 @@ fn meets_what_it_avoids(
         world.cluster.groups.iter().any(|other| {
             (group.avoids.contains(&other.id) || other.avoids.contains(&group.id))
                 && (world.grants.get(&other.id).is_some_and(|grant| grant.owner == *node)
-                    || placement.groups[&other.id].node.as_ref() == Some(node))
+                    || placement.groups()[&other.id].node.as_ref() == Some(node))
         })
     })
 }
@@ -180,7 +180,8 @@ fn i4_when_all_is_well_again_every_group_runs() {
             if free && bases_free {
                 let running =
                     world.grants.get(&group.id).is_some_and(|g| g.state == GrantState::Held);
-                let choice = &world.place().groups[&group.id];
+                let placement = world.place();
+                let choice = &placement.groups()[&group.id];
                 assert!(running, "seed {seed}: {} does not run: {}", group.id, choice.reason);
             }
         }
@@ -193,7 +194,7 @@ fn a_thousand_groups_are_placed_within_bounds() {
     // build. The best of several tries counts, and the short case comes first to warm the caches.
     let (few, many) = (crowd(250, 32), crowd(4_000, 32));
     let time = |world: &World| {
-        let place = || assert_eq!(world.place().groups.len(), world.cluster.groups.len());
+        let place = || assert_eq!(world.place().groups().len(), world.cluster.groups.len());
         cpu_time(place).as_secs_f64()
     };
     let (mut short, mut long) = (f64::INFINITY, f64::INFINITY);

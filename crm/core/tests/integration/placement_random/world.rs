@@ -232,8 +232,8 @@ impl World {
     pub(crate) fn step(&mut self) -> bool {
         let before = (self.grants.clone(), self.phases.clone(), self.intents.pins.clone());
         let placement = self.place();
-        self.steps = placement.steps;
-        for (group, choice) in &placement.groups {
+        self.steps = placement.steps().clone();
+        for (group, choice) in placement.groups() {
             self.step_one(group, choice);
             if choice.pin_finished.is_some() {
                 self.intents.pins.remove(group);

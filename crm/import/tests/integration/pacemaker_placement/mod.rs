@@ -125,9 +125,9 @@ fn settle(cluster: &Cluster, grants: &mut Grants, fault: Option<Fault<'_>>) -> P
             unready: &SortedMap::new(),
             roles: &SortedMap::new(),
         });
-        steps = placement.steps;
+        steps = placement.steps().clone();
         for (group, choice) in
-            placement.groups.into_iter().filter(|(_, it)| it.stops_after.is_none())
+            placement.groups().clone().into_iter().filter(|(_, it)| it.stops_after.is_none())
         {
             let owner = grants.get(&group).map(|grant| &grant.owner);
             match choice.node {

@@ -1,0 +1,165 @@
+//! Takes the report of a serving primary into its ledger: the promotion, and the standbys that count.
+
+use super::{CopyReports, Situations};
+use crate::data::record::{GrantState, Record};
+use crate::data::replication::{CopyReport, Ledger, Progress, Server, Stream, SyncState};
+use crate::data::status::event::EventData;
+use crate::model::{Service, SyncMode};
+use crate::placement::NodeSituation;
+use crate::planning::failures::forget_failures;
+use crate::replication::sync_standby::{Evidence, is_far_behind, self_reported, settle};
+use crate::rules::Rule;
+use crate::types::id::{NodeId, Stamp};
+
+/// Takes in the report of a primary that holds its grant; `None` if there is none.
+pub(super) fn note_primary_report(
+    next: &mut Record,
+    service: &Service,
+    copies: &CopyReports<'_>,
+    nodes: &Situations,
+    upgraded: bool,
+) -> Option<Vec<EventData>> {
+    let group = service.group_id();
+    let grant = next.grants.get(&group).filter(|grant| grant.state == GrantState::Held)?;
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback.is_none())?;
+    let copy_of = |node: &NodeId| copies.get(node).copied().flatten();
+    let primary = copy_of(&ledger.primary)
+        .filter(|copy| copy.server == Server::Primary && copy.under >= grant.since)?;
+
+    let mut events = Vec::new();
+    if !ledger.opened {
+        events.push(note_promotion(ledger, service, copies, primary, next.stamp)?);
+    }
+    if upgraded && ledger.progress.is_none() {
+        ledger.progress = primary.log().map(|written| Progress::new(next.stamp, written));
+    }
+
+    let runs = |copy: &CopyReport| matches!(copy.server, Server::Standby | Server::Unknown);
+    let names_standbys = upgraded && Rule::StandbyIsIdentified.holds();
+    if names_standbys {
+        for node in &service.nodes {
+            // A standby that runs under its node's name is not restarted just for a new one.
+            if !copy_of(node).is_none_or(runs) {
+                ledger.names.entry(node.clone()).or_insert(next.stamp);
+            }
+        }
+    }
+
+    ledger.names.retain(|node, _| service.nodes.contains(node));
+    ledger.standbys.retain(|node, _| service.nodes.contains(node));
+    ledger.restart.retain(|node, asked| {
+        let done = copy_of(node).is_some_and(|copy| copy.restarted == Some(*asked));
+        service.nodes.contains(node) && *node != ledger.primary && !done
+    });
+    ledger.renew.retain(|node, asked| {
+        let done = copy_of(node)
+            .is_some_and(|copy| copy.score.is_some() || copy.renewed == Some(asked.to_string()));
+        service.nodes.contains(node) && !done
+    });
+
+    let is_away = |ledger: &Ledger, node: &NodeId| {
+        matches!(nodes.get(node), Some(NodeSituation::Lost | NodeSituation::Gone))
+            || ledger.renew.contains_key(node)
+            || !copy_of(node).is_none_or(runs)
+    };
+    let is_asynchronous = |node: &NodeId| service.policy.asynchronous.contains(node);
+    // A primary with a score does not report its standbys, so each one's own report counts.
+    let mut streams = primary.standbys.clone();
+    if primary.score.is_some() {
+        for node in service.nodes.iter().filter(|node| **node != ledger.primary) {
+            let copy = copy_of(node);
+            let has_fallen_back = copy.is_some_and(|copy| ledger.has_fallen_back(node, copy));
+            let is_catching_up = ledger.standing(node).is_none()
+                && copy.is_some_and(|copy| is_far_behind(copy, primary, service));
+            let is_unready = is_away(ledger, node) || has_fallen_back || is_catching_up;
+            streams.insert(node.clone(), self_reported(copy, is_unready, service));
+        }
+    }
+
+    let mut recovered = Vec::new();
+    for (node, stream) in streams.iter().filter(|(node, _)| service.nodes.contains(node)) {
+        let replaced = ledger.standbys.keys().any(|other| {
+            let streams = primary.standbys.get(other).is_some_and(|stream| stream.streams);
+            other != node && streams && !is_asynchronous(other) && !is_away(ledger, other)
+        });
+        let (copy, away) = (copy_of(node), is_away(ledger, node));
+        let is_disconnected = copy.is_none_or(|copy| !copy.streams)
+            && ledger.interrupted.get(node).is_some_and(|since| primary.under >= *since);
+        let stream = Stream { missing: stream.missing || is_disconnected, ..*stream };
+        let evidence = Evidence { stream, copy, away, replaced };
+        let is_current = ledger.names.get(node).is_none_or(|since| primary.under >= *since);
+        if names_standbys && is_current && evidence.has_impostor() {
+            ledger.names.insert(node.clone(), next.stamp);
+        }
+
+        let known = ledger.standbys.remove(node);
+        let settled =
+            settle(service.sync, known, evidence, next.stamp).filter(|_| !is_asynchronous(node));
+        if let Some(standby) = settled {
+            ledger.standbys.insert(node.clone(), standby);
+        }
+
+        // These events tell whether a standby can take over.
+        let counts = |state| matches!(state, SyncState::InSync | SyncState::Near);
+        let counted_before = known.is_some_and(|standby| counts(standby.standing));
+        let counts_now = settled.is_some_and(|standby| counts(standby.standing));
+        if counts_now != counted_before && !service.policy.never_promote.contains(node) {
+            events.push(change_of_sync(service, node, counts_now));
+        }
+        if counts_now && !counted_before {
+            recovered.push(node);
+        }
+    }
+
+    ledger.require_a_standby(service, next.stamp);
+    ledger.update_quorum(service.policy.wait_for, &primary.standbys, next.stamp);
+    recovered.into_iter().for_each(|node| forget_failures(next, &group, node));
+    Some(events)
+}
+
+/// Opens the ledger for a new primary. `None` while its report lacks the timeline or the system.
+fn note_promotion(
+    ledger: &mut Ledger,
+    service: &Service,
+    copies: &CopyReports<'_>,
+    primary: &CopyReport,
+    stamp: Stamp,
+) -> Option<EventData> {
+    let timeline = match (primary.timeline, primary.score) {
+        (Some(timeline), _) => timeline,
+        // An agent with a score knows no timelines, so the promotions are counted instead.
+        (None, Some(_)) => {
+            ledger.promotions.last().map_or(1, |last| last.timeline.saturating_add(1))
+        }
+        (None, None) => return None,
+    };
+    if ledger.system.is_empty() {
+        ledger.system = primary.system.clone()?;
+    }
+
+    if ledger.is_timeline_taken(timeline) {
+        // A standby cannot tell the two timelines apart, and would mix their WAL.
+        for node in &service.nodes {
+            let own_timeline = copies.get(node).copied().flatten().and_then(|copy| copy.timeline);
+            let is_on_earlier_timeline = own_timeline.is_some_and(|own| own < timeline);
+            if !is_on_earlier_timeline && *node != ledger.primary {
+                ledger.renew.entry(node.clone()).or_insert(stamp);
+                ledger.names.entry(node.clone()).and_modify(|since| *since = stamp);
+            }
+        }
+    }
+
+    ledger.open(timeline, primary.fork);
+    ledger.progress = None;
+    let (node, position) = (ledger.primary.clone(), primary.fork.map(|fork| fork.to_string()));
+    Some(EventData::Promoted { node, service: service.id.clone(), timeline, position })
+}
+
+fn change_of_sync(service: &Service, node: &NodeId, counts: bool) -> EventData {
+    let (node, synchronous) = (node.clone(), service.sync != SyncMode::Off);
+    let service = service.id.clone();
+    match counts {
+        true => EventData::StandbyInSync { node, service, synchronous },
+        false => EventData::StandbyOutOfSync { node, service, synchronous },
+    }
+}
