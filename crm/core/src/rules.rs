@@ -138,10 +138,10 @@ pub enum Rule {
     /// I7: a group that follows a role starts only on a node that knows that it holds the role.
     /// Otherwise an outdated grant can start an address on a node that has lost the role.
     RoleIsFollowed,
-    /// H24: a banned node is not granted the group. Otherwise the group can serve a stale copy of
+    /// H24: a node with a stale mark is not granted the group. Otherwise the group can serve a stale copy of
     /// its data.
     StaleMarkIsHeeded,
-    /// H24: a request to lift a ban names the ban that its sender saw, and lifts no later one.
+    /// H24: a request to lift a stale mark names the mark that its sender saw, and lifts no later one.
     /// Otherwise a delayed request lets a stale copy be served.
     LiftNamesItsMark,
     /// AS1: a node treats a disk that does not answer as failed. Otherwise its heartbeats continue

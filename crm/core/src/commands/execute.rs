@@ -406,7 +406,7 @@ fn maintain(
     })
 }
 
-/// Only the node that serves the data knows which copies are stale. So two nodes can never ban each
+/// Only the node that serves the data knows which copies are stale. So two nodes can never mark each
 /// other.
 pub(super) fn known_group(cluster: &Cluster, group: &GroupId) -> Result<(), Outcome> {
     if cluster.group(group).is_some() {

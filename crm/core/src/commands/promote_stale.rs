@@ -1,7 +1,7 @@
 //! The operator's command to serve a stale copy, because no better copy will come back (H24).
 //!
-//! Only this command or a resync overrides a ban. The command gives up the newer writes on the
-//! other copies, and bans those copies instead.
+//! Only this command or a resync overrides a stale mark. The command gives up the newer writes on the
+//! other copies, and marks those copies instead.
 
 use super::execute::{known_group, known_node};
 use crate::consensus::View;
@@ -14,7 +14,7 @@ use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::types::id::{GroupId, NodeId};
 
-/// `mark` is the ban that the operator saw on this copy. The command is refused if another ban
+/// `mark` is the mark that the operator saw on this copy. The command is refused if another mark
 /// is in force now.
 pub(super) fn promote_stale(
     view: View<'_>,

@@ -1,7 +1,7 @@
-//! A ban applies to the data of its group (I8). While the ban exists, that data must stay in that
+//! A stale mark applies to the data of its group (I8). While the mark exists, that data must stay in that
 //! group.
 //!
-//! Under another group name, the stale copy would no longer be banned. Other data moved into the
+//! Under another group name, the stale copy would no longer be marked. Other data moved into the
 //! group would be mistaken for the newest copy.
 
 use crate::data::record::Record;

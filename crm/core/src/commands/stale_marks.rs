@@ -12,7 +12,7 @@ use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 use std::sync::Arc;
 
-/// The longest reason for a ban that a record keeps, in characters.
+/// The longest reason for a stale mark that a record keeps, in characters.
 const MARK_REASON_MAX: usize = 200;
 
 /// The owner `by` is about to write without the copy on `node`.

@@ -52,7 +52,8 @@ pub(super) fn trouble(facts: &Facts<'_>, now: &Outcome, group: GroupIndex) -> Op
             Unserved::NoNode => true,
             // While it still runs, the move that it has to make is not known to fail.
             Unserved::FailedThere => !state.held,
-            // No move helps a group that waits for another one, except one that lets it stay.
+            // The group is unserved because of another group. If it has stopped, a move cannot
+            // start it. If it still holds its grant, a move may keep it running.
             _ => state.held,
         };
         let has_bases = state.bases.iter().all(|base| now.served.contains(base));
@@ -137,7 +138,7 @@ fn best_rescue(
     (readiness == ReadinessRank::NoObjection).then_some(next)
 }
 
-/// A group that an external fault hinders first tries only the nodes that report no such fault.
+/// A group with an external fault first tries only the nodes that report no such fault.
 fn may_work_on(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> bool {
     let report = facts.eligibility(group, node).and_then(|report| report.eligible);
     !facts.has_failed_on(group, node)

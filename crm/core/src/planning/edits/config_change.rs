@@ -92,13 +92,18 @@ pub(crate) fn carry_over(
     }
     let before = &renamed;
 
-    let unfinished = next.retired.clone();
+    let retired_before = next.retired.clone();
     removed_resources::keep(next, before, after);
     if is_upgraded && Rule::ChangeIsRolledOut.holds() {
         begin_rollouts(next, before, after);
     }
     if is_upgraded && Rule::HandoverIsAwaited.holds() {
-        begin_handovers(next, &unfinished, (before, after), view.all_understand(EDIT_ORDER_MINOR));
+        begin_handovers(
+            next,
+            &retired_before,
+            (before, after),
+            view.all_understand(EDIT_ORDER_MINOR),
+        );
     }
     forget_what_is_gone(next, before, after);
 

@@ -1,129 +1,51 @@
-//! R34: an added resource or service starts only when the removed ones of its agent have stopped.
+//! Keeps the order of edits in the record, as handovers, until the old resources have stopped (R34).
 //!
-//! Nothing shows whether they are the same thing, so a change counts as a removal and an addition.
+//! `order.rs` decides who waits for whom. Services wait for each other on each node instead.
 
-use super::similar_settings::{Replacement, possible_sources};
+use super::order::{Cause, Unfinished, Wait, kinds_of, order_of_edit};
 use crate::data::config_change::Handover;
 use crate::data::record::Record;
-use crate::model::{Cluster, Group, Resource};
+use crate::model::{Cluster, Group};
 use crate::placement::removed_resources::{Leftovers, left};
 use crate::planning::scene::Scene;
 use crate::types::id::GroupId;
 use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
-/// Call it once `next.retired` is up to date. `unfinished` is its value before this edit.
+/// Call it once `next.retired` is up to date. `retired_before` is its value before this edit.
 pub(super) fn begin_handovers(
     next: &mut Record,
-    unfinished: &SortedMap<GroupId, Arc<Group>>,
+    retired_before: &SortedMap<GroupId, Arc<Group>>,
     (before, after): (&Cluster, &Cluster),
     allows_mutual: bool,
 ) {
     release_needless_waits(next, after);
 
-    // Two copies of a stateless program may still compete for a port. An address has an identity.
-    let counts = |resource: &&Resource| !resource.is_like_an_address() && !resource.is_hook();
-    // The wait for a name that passes from one group to another is never skipped.
-    let kinds = |resource: &Resource| {
-        let name = format!("{} {}", resource.agent, resource.id);
-        Vec::from_iter(kinds_of(resource).chain([name]))
-    };
-    let mut losers: SortedMap<String, SortedSet<GroupId>> = SortedMap::new();
-    for (id, old) in &next.retired {
-        for kind in left(old, after.group(id)).filter(counts).flat_map(kinds) {
-            losers.entry(kind).or_default().insert(id.clone());
-        }
-    }
-
-    // For each kind, the groups that gain one, and whether they have to wait for that.
-    let mut gainers: SortedMap<String, SortedMap<&GroupId, bool>> = SortedMap::new();
-    for new in &after.groups {
-        for resource in left(new, before.group(&new.id)).filter(counts) {
-            // If the group gets back what it has not stopped yet, no other one has started that.
-            let mut kept = unfinished.get(&new.id).into_iter().flat_map(|old| &old.resources);
-            let waits = !kept.any(|old| old.is_same_thing(resource));
-            for kind in kinds(resource).into_iter().filter(|kind| losers.contains_key(kind)) {
-                *gainers.entry(kind).or_default().entry(&new.id).or_default() |= waits;
-            }
-        }
-    }
-
-    let deferred = next.retired.keys().filter(|id| is_edit_deferred(next, id));
-    let deferred = SortedSet::from_iter(deferred.cloned());
-    for (kind, losers) in losers {
-        let Some(gainers) = gainers.get(&kind) else { continue };
-        let is_of_kind = |resource: &&Resource| counts(resource) && kinds(resource).contains(&kind);
-        let replacement = |id: &GroupId| {
-            let (old, new) = (before.group(id), after.group(id));
-            let may_run = next.retired.get(id).map(Arc::as_ref).or(old);
-            let lost = may_run.into_iter().flat_map(|group| left(group, new));
-            let gained = new.into_iter().flat_map(|group| left(group, old));
-            Replacement::new(lost.filter(is_of_kind), gained.filter(is_of_kind))
-        };
-
-        // A resource without a successor in its group has probably moved, however it is written.
-        let count = |group: &Group| group.resources.iter().filter(is_of_kind).count();
-        let has_successors = |id: &&GroupId| {
-            let may_run = next.last_ran.get(*id).or(next.retired.get(*id));
-            after.group(id).map(count) >= may_run.map(|old| count(old))
-        };
-        let replace_later =
-            SortedSet::from_iter(losers.intersection(&deferred).filter(has_successors).cloned());
-
-        for handover in waits_for_kind(&losers, gainers, &replace_later, replacement) {
-            if allows_mutual || !handover.is_mutual {
-                add_handover(&mut next.handovers, &kind, handover);
-            }
+    let postponed = next.retired.keys().filter(|id| is_edit_postponed(next, id)).cloned().collect();
+    let (retired, last_ran) = (&next.retired, &next.last_ran);
+    let unfinished = Unfinished { retired_before, retired, last_ran, postponed };
+    for Wait { cause, from, to, is_mutual } in order_of_edit(before, after, &unfinished) {
+        if allows_mutual || !is_mutual {
+            add_handover(&mut next.handovers, &key_of(cause), Handover { from, to, is_mutual });
         }
     }
     end_handovers(next);
 }
 
-/// Two resources can be the same thing if they have the same agent, or if both mount a disk.
-fn kinds_of(resource: &Resource) -> impl Iterator<Item = String> + use<> {
-    let disk = resource.disk_mount().map(|_| "any mounted disk".to_owned());
-    std::iter::once(resource.agent.to_string()).chain(disk)
+/// The name under which every release stores a handover.
+fn key_of(cause: Cause) -> String {
+    match cause {
+        Cause::SameAgent { agent } => agent,
+        Cause::SameName { agent, name } => format!("{agent} {name}"),
+        Cause::Disk => "any mounted disk".to_owned(),
+    }
 }
 
 /// Whether the group may keep its old resources until an operator acts.
-fn is_edit_deferred(record: &Record, id: &GroupId) -> bool {
+fn is_edit_postponed(record: &Record, id: &GroupId) -> bool {
     record.intents.maintained.contains_key(id)
         || record.last_ran.contains_key(id)
         || record.awaited_handover(id).is_some()
-}
-
-/// Who waits for whom, among the groups that lose or gain resources of one kind.
-fn waits_for_kind<'a>(
-    losers: &SortedSet<GroupId>,
-    gainers: &SortedMap<&GroupId, bool>,
-    replace_later: &SortedSet<GroupId>,
-    replacement: impl Fn(&GroupId) -> Replacement<'a>,
-) -> Vec<Handover> {
-    let waiting = gainers.iter().filter(|(_, waits)| **waits).map(|(id, _)| (*id).clone());
-    let (both, only_gain): (SortedSet<_>, SortedSet<_>) =
-        waiting.partition(|id| losers.contains(id));
-    let only_lose = losers.iter().filter(|id| !gainers.contains_key(id)).cloned();
-    let (lose_later, lose_now): (SortedSet<_>, SortedSet<_>) =
-        only_lose.partition(|id| replace_later.contains(id));
-
-    let one_way = |from, to| Handover { from, to, is_mutual: false };
-    let mut handovers = vec![
-        one_way(losers.difference(&lose_later).cloned().collect(), only_gain.clone()),
-        one_way(lose_now, both.clone()),
-    ];
-
-    // The other waits could last long, or form a cycle. They are for resources that may have moved.
-    let compared = lose_later.iter().chain(&both).chain(&only_gain);
-    let replacements = Vec::from_iter(compared.map(|id| (id, replacement(id))));
-    for (id, sources) in possible_sources(&replacements) {
-        let sources = sources.into_iter().filter(|source| losers.contains(*source));
-        handovers.push(one_way(sources.cloned().collect(), [id.clone()].into()));
-    }
-
-    if both.len() > 1 {
-        handovers.push(Handover { from: both.clone(), to: both, is_mutual: true });
-    }
-    handovers
 }
 
 /// A group stops waiting once it has no resource of any kind that the awaited groups lose.
@@ -163,11 +85,8 @@ pub(super) fn have_same_agent(one: &Group, other: &Group) -> bool {
     one.resources.iter().zip(&other.resources).all(|(a, b)| a.agent == b.agent)
 }
 
-/// The groups that still wait because of an earlier edit do not wait for those of this one too.
+/// A handover of an earlier edit keeps its own key, so that its groups do not also wait for this one.
 fn add_handover(handovers: &mut SortedMap<String, Handover>, kind: &str, new: Handover) {
-    if new.from.is_empty() || new.to.is_empty() {
-        return;
-    }
     let mut key = kind.to_owned();
     let differs = |old: &Handover| old.from != new.from || old.is_mutual != new.is_mutual;
     while handovers.get(&key).is_some_and(differs) {

@@ -12,6 +12,7 @@ mod config_change;
 mod finished_edits;
 mod handovers;
 mod last_ran;
+mod order;
 mod probation;
 mod renames;
 mod similar_settings;

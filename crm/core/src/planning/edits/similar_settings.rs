@@ -9,14 +9,14 @@ use crate::model::Resource;
 use crate::types::id::GroupId;
 use crm_collections::{SortedMap, SortedSet};
 
-/// Stand for the names of a script's arguments.
+/// A script's arguments have no names, so their positions serve as names.
 const POSITIONS: [&str; 6] = ["$1", "$2", "$3", "$4", "$5", "$6"];
 
 /// The resources of one kind that a group loses and gains in an edit.
 pub(super) struct Replacement<'a> {
     lost: Vec<Settings<'a>>,
     gained: Vec<Settings<'a>>,
-    /// It stops mounting a disk, or begins to. Other changes to a mount do not count.
+    /// The group stops mounting a disk, or begins to. Other changes to a mount do not count.
     loses_disk: bool,
     gains_disk: bool,
 }
@@ -73,7 +73,8 @@ pub(super) fn possible_sources<'g>(
     sources
 }
 
-/// Each of the `different` resources is configured together with one of the two.
+/// Whether the two share something that none of the `different` resources has. Those are known to
+/// be other things, because each is configured together with one of the two.
 fn may_be_same(one: &Settings<'_>, other: &Settings<'_>, different: &[Settings<'_>]) -> bool {
     !different.iter().any(|third| third.has_all_shared_by(one, other))
 }
@@ -104,7 +105,8 @@ impl<'a> Settings<'a> {
         settings
     }
 
-    /// Shares with a resource all that any of these shares with it.
+    /// Merges the settings: all of their words, and only the parameter names that each one sets.
+    /// A resource that cannot match the result matches none of them.
     fn any_of(mut all: impl Iterator<Item = &'a Settings<'a>>) -> Settings<'a> {
         let mut any = all.next().cloned().unwrap_or_default();
         for settings in all {
