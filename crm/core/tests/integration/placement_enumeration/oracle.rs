@@ -22,6 +22,8 @@ pub(super) enum Fault {
     LeftDown,
     StoppedForRetry,
     Misplaced,
+    LeftDuringHold,
+    StoppedByHold,
 }
 
 /// A fault, and the group that suffers it.
@@ -252,4 +254,21 @@ fn deserts_maintenance(layout: &Layout, state: &State, assignment: &Assignment) 
         let bases = (spec.runs_with | primary).filter(|base| state.runs(base));
         bases.iter().any(|base| assignment.nodes[base] != state.home(base))
     })
+}
+
+/// Judges the answer in which the move of `group` is held back, beside the answer without the hold.
+pub(super) fn judge_hold(
+    layout: &Layout,
+    state: &State,
+    group: usize,
+    (free, held): (&Answer, &Answer),
+) -> Vec<Finding> {
+    let serving = layout.all().filter(|it| state.runs(it) && !state.groups[it].is_stopped);
+    let neighbours = serving.filter(|it| state.home(it) == state.home(group));
+
+    let left = layout.unit(group, neighbours).filter(|it| held[it].node != state.home(it));
+    let stopped = serving
+        .filter(|it| free[it].wanted() == state.home(it) && held[it].wanted() != state.home(it));
+    let left = left.iter().map(|it| (Fault::LeftDuringHold, it));
+    left.chain(stopped.iter().map(|it| (Fault::StoppedByHold, it))).collect()
 }

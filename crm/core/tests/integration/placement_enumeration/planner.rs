@@ -9,7 +9,9 @@ use crm_core::data::packet::{Eligibility, GroupPhase};
 use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
 use crm_core::data::status::{NeedState, UnmetNeed};
 use crm_core::model::*;
-use crm_core::placement::{NeedsSituation, NodeSituation, Situation, Steps, place};
+use crm_core::placement::{
+    Hold, NeedsSituation, NodeSituation, Placement, Situation, Steps, apply_holds, place,
+};
 use crm_core::types::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::types::time::Span;
 
@@ -35,6 +37,14 @@ impl Choice {
     }
 }
 
+pub(super) struct Reply {
+    pub(super) answer: Answer,
+    /// For each running group that is to leave its node: the answer if that move is held back.
+    pub(super) held: Vec<(usize, Answer)>,
+    /// The memory of the next state.
+    pub(super) memory: usize,
+}
+
 pub(super) struct Planner<'a> {
     layout: &'a Layout,
     cluster: Cluster,
@@ -47,15 +57,15 @@ impl<'a> Planner<'a> {
         Planner { layout, cluster: cluster(layout), memories: vec![Default::default()] }
     }
 
-    /// Placement's answer, and the memory of the next state.
-    pub(super) fn ask(&mut self, state: &State) -> (Answer, usize) {
+    pub(super) fn ask(&mut self, state: &State) -> Reply {
+        let intents = self.intents(state);
         let (grants, phases) = self.grants(state);
         let failure = || Failures { count: 1, reason: String::new(), stop_failed: false };
         let paused = self.layout.nodes.filter(|it| state.nodes[it].presence == Presence::Paused);
         let placement = place(&Situation {
             cluster: &self.cluster,
             nodes: &self.per_node(self.layout.nodes, |node| situation(state.nodes[node].presence)),
-            intents: &self.intents(state),
+            intents: &intents,
             failures: &self.per_group(|group| {
                 let failed = state.groups[group].failed;
                 (!failed.is_empty()).then(|| self.per_node(failed, |_| failure()))
@@ -82,6 +92,37 @@ impl<'a> Planner<'a> {
             unready: &Default::default(),
         });
 
+        let answer = self.answer(&placement);
+        let serving = self.per_group(|group| {
+            let is_serving = state.runs(group) && !state.groups[group].is_stopped;
+            state.home(group).filter(|_| is_serving).map(|node| self.node(node))
+        });
+        let mut held = Vec::new();
+        for (group, Group { id, .. }) in self.cluster.groups.iter().enumerate() {
+            if serving.contains_key(id) && answer[group].node != state.home(group) {
+                let (holds, serving) =
+                    (vec![(id.clone(), Hold::NoTarget)], |id: &_| serving.get(id));
+                let placement = apply_holds(
+                    placement.clone(),
+                    holds,
+                    &self.cluster,
+                    &intents,
+                    &grants,
+                    serving,
+                );
+                held.push((group, self.answer(&placement)));
+            }
+        }
+
+        let known = self.memories.iter().position(|steps| steps == placement.steps());
+        let memory = known.unwrap_or_else(|| {
+            self.memories.push(placement.steps().clone());
+            self.memories.len() - 1
+        });
+        Reply { answer, held, memory }
+    }
+
+    fn answer(&self, placement: &Placement) -> Answer {
         let mut answer = Answer::default();
         for (group, spec) in self.cluster.groups.iter().enumerate() {
             let choice = &placement.groups()[&spec.id];
@@ -93,13 +134,7 @@ impl<'a> Planner<'a> {
                 ends_pin: choice.pin_finished.is_some(),
             };
         }
-
-        let known = self.memories.iter().position(|steps| steps == placement.steps());
-        let memory = known.unwrap_or_else(|| {
-            self.memories.push(placement.steps().clone());
-            self.memories.len() - 1
-        });
-        (answer, memory)
+        answer
     }
 
     fn node(&self, node: usize) -> NodeId {

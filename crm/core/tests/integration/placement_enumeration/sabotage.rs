@@ -75,6 +75,11 @@ fn a_retry_that_stops_the_base() {
 }
 
 #[test]
+fn a_hold_that_forgets_a_colocated_group() {
+    assert_finds(Fault::LeftDuringHold, |_, answer| answer[1].node = Some(0));
+}
+
+#[test]
 fn a_third_stop() {
     let (layout, nowhere, mut oracle) = (layout(), Answer::default(), Oracle::default());
     let before = first_states(&layout, 0)[0];

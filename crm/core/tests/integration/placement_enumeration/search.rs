@@ -4,8 +4,8 @@
 use super::cluster::{Progress, applied, planned, reports};
 use super::events::{Event, events};
 use super::layout::Layout;
-use super::oracle::{Fault, Finding, Oracle, judge_rest};
-use super::planner::{Answer, Planner};
+use super::oracle::{Fault, Finding, Oracle, judge_hold, judge_rest};
+use super::planner::{Answer, Planner, Reply};
 use super::state::{State, first_states, with_a_node_away};
 use super::story::{Change, Chapter, story};
 use super::tally::{Outcome, Tally};
@@ -125,7 +125,11 @@ impl Search<'_> {
             return next.clone();
         }
         let state = self.vertices[at].state;
-        let (mut answer, memory) = self.planner.ask(&state);
+        let Reply { mut answer, held, memory } = self.planner.ask(&state);
+        for (group, mut held) in held {
+            (self.scope.sabotage)(&state, &mut held);
+            self.note(&judge_hold(self.layout, &state, group, (&answer, &held)));
+        }
         (self.scope.sabotage)(&state, &mut answer);
 
         let planned = State { memory, ..planned(self.layout, &state, &answer) };

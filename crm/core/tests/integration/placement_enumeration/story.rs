@@ -166,5 +166,7 @@ fn verdict(layout: &Layout, (fault, group): Finding) -> String {
         Fault::LeftDown => format!("{name} stays down, although it could run."),
         Fault::StoppedForRetry => format!("{name} stops for a group that has failed everywhere."),
         Fault::Misplaced => format!("{name} keeps running where it may not."),
+        Fault::LeftDuringHold => format!("{name} would leave, although its move is held back."),
+        Fault::StoppedByHold => format!("{name} would stop because a move is held back."),
     }
 }
