@@ -1,16 +1,16 @@
 //! The state of one group on this node.
 
 use super::Want;
-use super::change::{GroupOrders, Present};
-use super::edit::{Clearance, Edit};
-use super::fallback::Fallback;
-use super::frozen::Frozen;
-use super::health_check::Alternative;
-use super::order::Order;
-use super::planned_stop::PlannedStop;
+use super::checks::frozen::Frozen;
+use super::checks::health_check::Alternative;
+use super::edits::fallback::Fallback;
+use super::edits::progress::{Clearance, Edit};
+use super::edits::validation::Validation;
 use super::resource::{FailureResponse, ResourceState};
-use super::restarts::Restarts;
-use super::validation::Validation;
+use super::steps::change::{GroupOrders, Present};
+use super::steps::group_order::Order;
+use super::steps::planned_stop::PlannedStop;
+use super::steps::restarts::Restarts;
 use crate::data::checks::CheckFault;
 use crate::data::data_report::CheckRequest;
 use crate::data::operation::DataFacts;

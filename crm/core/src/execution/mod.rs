@@ -7,45 +7,28 @@
 //! taken for granted: a resource is `Unknown` until its agent has answered, and a group counts as
 //! stopped only when every resource is proved stopped and no operation could change that (H15).
 
-mod advance;
-mod change;
-mod disk_fault;
-mod edit;
+mod checks;
+mod edits;
 mod everywhere;
 mod executor;
-mod external_fault;
-mod failure;
-mod failure_time;
-mod fallback;
-mod frozen;
+mod failures;
 mod group;
-mod health_check;
-mod next_step;
-mod no_verdict;
-mod order;
 mod outcome;
 mod outputs;
-mod planned_stop;
-mod reconfigure;
-mod repeat_start;
 mod replicated_data;
 mod report;
 mod resource;
-mod restarts;
-mod silence;
-mod status_schedule;
+mod steps;
 #[cfg(test)]
 mod tests;
-mod validation;
-mod withdrawal;
 
-pub(crate) use change::{Change, GroupOrders, Present, next_change};
+pub(crate) use checks::frozen::TOLERATED_FREEZE;
+pub(crate) use checks::health_check::Alternative;
+pub(crate) use edits::validation::Restart;
 pub use executor::Executor;
 pub(crate) use executor::{OperatorOrders, Orders};
-pub(crate) use frozen::TOLERATED_FREEZE;
-pub(crate) use health_check::Alternative;
-pub(crate) use order::{Dependent, Ties};
-pub(crate) use validation::Restart;
+pub(crate) use steps::change::{Change, GroupOrders, Present, next_change};
+pub(crate) use steps::group_order::{Dependent, Ties};
 
 use crate::data::checks::{CheckOrder, CheckRun, Health};
 use crate::data::operation::{OpResult, Operation};

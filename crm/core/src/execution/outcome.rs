@@ -1,8 +1,8 @@
 //! Derives a resource's state from the result of an operation.
 
 use super::Want;
-use super::external_fault::{self, is_ineligible};
-use super::failure::{describe, lacks_something};
+use super::failures::external_fault::{self, is_ineligible};
+use super::failures::recovery::{describe, lacks_something};
 use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, Open, ResourceState, cut};

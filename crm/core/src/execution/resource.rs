@@ -1,9 +1,9 @@
 //! The state of one resource on this node.
 
-use super::external_fault::ExternalFaults;
-use super::failure_time::FailureTime;
-use super::frozen::FROZEN;
-use super::health_check::HealthCheck;
+use super::checks::frozen::FROZEN;
+use super::checks::health_check::HealthCheck;
+use super::failures::external_fault::ExternalFaults;
+use super::failures::failure_time::FailureTime;
 use super::replicated_data::{DataState, SAME_SETTINGS};
 use crate::data::data_report::CheckRequest;
 use crate::data::operation::{Action, OpOutcome, OpResult};

@@ -1,7 +1,7 @@
 //! Health checks. The core decides which checks run and what their verdicts mean. The shell repeats
 //! the probes, and reports only when a verdict changes.
 //!
-//! The checks of resources belong to the executor (`execution/health_check.rs`).
+//! The checks of resources belong to the executor (`execution/checks/health_check.rs`).
 
 mod health;
 

@@ -6,14 +6,14 @@ mod queries;
 
 pub(crate) use orders::{OperatorOrders, Orders};
 
+use super::checks::frozen::freeze_followers;
+use super::checks::health_check::Alternative;
+use super::edits::validation::{EditRules, Planned, Restart};
 use super::everywhere::service_event;
-use super::frozen::freeze_followers;
 use super::group::GroupState;
-use super::health_check::Alternative;
-use super::order::review_order;
 use super::outputs::Outputs;
 use super::resource::ResourceState;
-use super::validation::{EditRules, Planned, Restart};
+use super::steps::group_order::review_order;
 use super::{ExecuteInput, ExecuteOutput};
 use crate::data::checks::{CheckRun, LastProbe};
 use crate::data::data_report::CheckRequest;

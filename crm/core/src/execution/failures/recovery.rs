@@ -1,15 +1,15 @@
 //! Handles a failure: the executor restarts in place up to a limit, then gives the group up on this
 //! node.
 
-use super::edit::Clearance;
-use super::group::GroupState;
-use super::outputs::Outputs;
-use super::resource::{FailureResponse, ResourceState, cut};
-use super::{Alternative, Want};
 use crate::data::operation::{Action, OpOutcome, OpResult};
 use crate::data::packet::{FailureKind, GroupPhase};
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::{Event, EventData, RestartCount};
+use crate::execution::edits::progress::Clearance;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::{FailureResponse, ResourceState, cut};
+use crate::execution::{Alternative, Want};
 use crate::model::{AgentClass, OnFail, Resource};
 use crate::types::time::{Span, Time};
 
@@ -18,7 +18,7 @@ const RESTARTS_MAX: usize = 1000;
 
 impl GroupState {
     /// `status` proved that a resource does not run though it should.
-    pub(super) fn fail(&mut self, now: Time, i: usize, result: &OpResult, outputs: &mut Outputs) {
+    pub(crate) fn fail(&mut self, now: Time, i: usize, result: &OpResult, outputs: &mut Outputs) {
         let goal = self.goal();
         let resource = &mut self.resources[i];
         let reason = describe(resource, Action::Status, result);
@@ -51,7 +51,7 @@ impl GroupState {
     }
 
     /// Decides how to handle a failed resource of a group that is wanted here.
-    pub(super) fn judge(&mut self, now: Time, i: usize, outputs: &mut Outputs) {
+    pub(crate) fn judge(&mut self, now: Time, i: usize, outputs: &mut Outputs) {
         if self.is_untouched(&self.resources[i]) {
             // Nothing has failed here yet. A stop is harmless where nothing runs, and settles the
             // state that `status` left unknown.
@@ -125,7 +125,7 @@ impl GroupState {
     }
 
     /// The group cannot run here. Stops all of it and reports that to the coordinator.
-    pub(super) fn give_up(
+    pub(crate) fn give_up(
         &mut self,
         now: Time,
         i: usize,
@@ -152,7 +152,7 @@ impl GroupState {
 
     /// Retries a group that was given up. A coordinator would move it within moments, but without
     /// one no other node will try.
-    pub(super) fn try_again(&mut self, now: Time, maintenance: bool, outputs: &mut Outputs) {
+    pub(crate) fn try_again(&mut self, now: Time, maintenance: bool, outputs: &mut Outputs) {
         if self.gave_up.is_none() || self.want != Want::Run || maintenance {
             self.retry.rests();
             if self.announced == GroupPhase::Running {
@@ -170,7 +170,7 @@ impl GroupState {
     }
 
     /// Forgets failures, so that everything is tried again (`crm clear`).
-    pub(super) fn clear(&mut self, now: Time) {
+    pub(crate) fn clear(&mut self, now: Time) {
         (self.gave_up, self.fatal_check) = (None, None);
         if self.edit.clearance() == Some(Clearance::Withdrawn) {
             self.edit.decide(Clearance::Undecided);
@@ -204,7 +204,7 @@ impl ResourceState {
 
 /// Whether an installed agent reports a missing prerequisite. The exit codes of an administrator's
 /// `check` command have no such meaning.
-pub(super) fn lacks_something(spec: &Resource, action: Action, outcome: OpOutcome) -> bool {
+pub(crate) fn lacks_something(spec: &Resource, action: Action, outcome: OpOutcome) -> bool {
     const NOT_INSTALLED: i32 = 5;
     const CHECK: &str = "check";
     let by_number = matches!(spec.agent.class, AgentClass::Lsb | AgentClass::Heartbeat)
@@ -214,7 +214,7 @@ pub(super) fn lacks_something(spec: &Resource, action: Action, outcome: OpOutcom
 }
 
 /// Describes an operation's result for people. The agent's own message comes last.
-pub(super) fn describe(resource: &ResourceState, asked: Action, result: &OpResult) -> String {
+pub(crate) fn describe(resource: &ResourceState, asked: Action, result: &OpResult) -> String {
     let spec = &resource.spec;
     let (id, agent, action) = (&spec.id, &spec.agent, asked.as_str());
     let text = match result.outcome {

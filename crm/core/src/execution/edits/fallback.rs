@@ -3,20 +3,20 @@
 //! The group is then in the same state as on its previous owner: it works, and the edit goes ahead
 //! as soon as its checks pass on this node.
 
-use super::Want;
-use super::edit::Clearance;
-use super::group::GroupState;
-use super::outputs::Outputs;
-use super::resource::ResourceState;
+use super::progress::Clearance;
 use crate::data::status::ResourcePhase;
+use crate::execution::Want;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::ResourceState;
 use crate::model::{Group, Resource};
 use crate::types::time::Time;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Fallback {
+pub(crate) struct Fallback {
     /// The last definition that ran, if the record has one.
-    pub(super) definition: Option<Arc<Group>>,
+    pub(crate) definition: Option<Arc<Group>>,
     stage: Stage,
 }
 
@@ -32,20 +32,20 @@ enum Stage {
 
 impl Fallback {
     /// The edit is not checked meanwhile, because its checks may need the group's storage.
-    pub(super) fn is_starting(&self) -> bool {
+    pub(crate) fn is_starting(&self) -> bool {
         self.stage == Stage::Starting
     }
 }
 
 impl GroupState {
     /// Whether it is still open by which definition the group starts.
-    pub(super) fn awaits_fallback(&self) -> bool {
+    pub(crate) fn awaits_fallback(&self) -> bool {
         self.fallback.definition.is_some()
             && self.fallback.stage == Stage::Possible
             && self.want != Want::Stop
     }
 
-    pub(super) fn review_fallback(&mut self, now: Time, outputs: &mut Outputs) {
+    pub(crate) fn review_fallback(&mut self, now: Time, outputs: &mut Outputs) {
         let has_edit = self.edit.incoming().is_some();
         if self.want == Want::Stop || (self.goal() == Want::Stop && has_edit) {
             self.fallback.stage = Stage::Possible;
@@ -89,7 +89,7 @@ impl GroupState {
 
     /// Lets the edit go ahead if it replaces the resource that has failed to start. That failure
     /// says nothing about the new definition.
-    pub(super) fn yield_to_edit(&mut self, failed: usize) -> bool {
+    pub(crate) fn yield_to_edit(&mut self, failed: usize) -> bool {
         let spec = &self.resources[failed].spec;
         let is_replaced = self.definition().all(|new| !new.is_same_thing(spec));
         let is_due = self.fallback.is_starting() || self.edit.clearance() == Some(Clearance::Given);

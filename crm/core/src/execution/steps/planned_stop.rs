@@ -1,17 +1,17 @@
 //! What a group does before a planned stop: it is prepared while it serves, and drained after its
 //! `before_stop` hook. A failure ends both at once (R43).
 
-use super::group::GroupState;
 use super::next_step::Step;
-use super::outputs::Outputs;
-use super::resource::{FailureResponse, ResourceState, cut};
-use super::validation::EditRules;
-use super::{ExecuteOutput, Want};
 use crate::data::operation::{Action, DataFacts, OpOutcome, OpResult, Operation, RoleOrder};
 use crate::data::packet::GroupPhase;
 use crate::data::planned_move::{CONNECTIONS_LEFT, MoveOrder, MoveStage, MoveStep};
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
+use crate::execution::edits::validation::EditRules;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::{FailureResponse, ResourceState, cut};
+use crate::execution::{ExecuteOutput, Want};
 use crate::model::{Cluster, Resource};
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
@@ -19,16 +19,16 @@ use crm_metadata::ClaimKind;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct PlannedStop {
+pub(crate) struct PlannedStop {
     open: Option<OpenStep>,
     can_prepare: bool,
     /// A planned move may call `prepare` or `drain` of its agents.
-    pub(super) calls_agents: bool,
+    pub(crate) calls_agents: bool,
     has_begun_to_prepare: bool,
     has_begun_to_drain: bool,
     /// Nothing had failed when the present stop began, and nothing has since.
     is_orderly: bool,
-    pub(super) connections_cut: Option<u32>,
+    pub(crate) connections_cut: Option<u32>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -40,7 +40,7 @@ struct OpenStep {
 }
 
 impl PlannedStop {
-    pub(super) fn is_draining(&self) -> bool {
+    pub(crate) fn is_draining(&self) -> bool {
         self.open.as_ref().is_some_and(|it| it.step == MoveStep::Drain && !it.is_cancelled)
     }
 }
@@ -65,14 +65,14 @@ impl GroupState {
     }
 
     /// What the agents are told in a stop.
-    pub(super) fn is_stop_planned(&self) -> bool {
+    pub(crate) fn is_stop_planned(&self) -> bool {
         self.planned.is_orderly
             && (self.word.stage == Some(MoveStage::Stopping)
                 || self.floor().is_some()
                 || self.retiring)
     }
 
-    pub(super) fn is_unprepared(&self, phase: GroupPhase) -> bool {
+    pub(crate) fn is_unprepared(&self, phase: GroupPhase) -> bool {
         let PlannedStop { open, can_prepare, has_begun_to_prepare, is_orderly, .. } = &self.planned;
         phase == GroupPhase::Running
             && *can_prepare
@@ -81,17 +81,17 @@ impl GroupState {
     }
 
     /// Whether its planned stop only waits so far: for its own drain, or for its followers.
-    pub(super) fn can_resume(&self) -> bool {
+    pub(crate) fn can_resume(&self) -> bool {
         let waits = self.planned.is_draining() || self.order.waits();
         waits && self.stage() == Some(MoveStage::Stopping) && self.is_serving()
     }
 
     /// Whether a connection that came to this node now would be served to its end.
-    pub(super) fn takes_connections(&self) -> bool {
+    pub(crate) fn takes_connections(&self) -> bool {
         self.is_serving() && !(self.planned.has_begun_to_drain && self.goal() == Want::Stop)
     }
 
-    pub(super) fn review_planned_stop(
+    pub(crate) fn review_planned_stop(
         &mut self,
         now: Time,
         rules: &EditRules,
@@ -137,7 +137,7 @@ impl GroupState {
     }
 
     /// Whether this step has to wait for a drain, which begins here if it is due.
-    pub(super) fn drains_before(
+    pub(crate) fn drains_before(
         &mut self,
         now: Time,
         step: Step,
@@ -208,7 +208,7 @@ impl GroupState {
         self.planned.open = Some(OpenStep { op, step, since: now, is_cancelled: false });
     }
 
-    pub(super) fn move_step_ended(
+    pub(crate) fn move_step_ended(
         &mut self,
         now: Time,
         op: OpId,

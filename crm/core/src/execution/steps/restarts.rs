@@ -1,9 +1,9 @@
 //! The restarts of a group that the record asks for, and how far this node has got with them.
 
-use super::validation::Planned;
+use crate::execution::edits::validation::Planned;
 
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Restarts {
+pub(crate) struct Restarts {
     /// The value of the record's counter that has been dealt with.
     done: u64,
     /// The value that is being carried out: everything stops once before it starts again.
@@ -13,43 +13,43 @@ pub(super) struct Restarts {
 }
 
 impl Restarts {
-    pub(super) fn new(done: u64) -> Restarts {
+    pub(crate) fn new(done: u64) -> Restarts {
         Restarts { done, ..Restarts::default() }
     }
 
-    pub(super) fn done(&self) -> u64 {
+    pub(crate) fn done(&self) -> u64 {
         self.done
     }
 
-    pub(super) fn is_under_way(&self) -> bool {
+    pub(crate) fn is_under_way(&self) -> bool {
         self.under_way.is_some()
     }
 
     /// The newest value of the counter that has been taken up.
-    pub(super) fn known(&self) -> u64 {
+    pub(crate) fn known(&self) -> u64 {
         self.under_way.unwrap_or(self.done)
     }
 
-    pub(super) fn begin(&mut self, counter: u64) {
+    pub(crate) fn begin(&mut self, counter: u64) {
         self.under_way = Some(counter);
     }
 
-    pub(super) fn finish(&mut self) {
+    pub(crate) fn finish(&mut self) {
         self.skip_to(self.known());
     }
 
     /// Counts the restarts up to this one as done, without carrying them out.
-    pub(super) fn skip_to(&mut self, counter: u64) {
+    pub(crate) fn skip_to(&mut self, counter: u64) {
         self.done = counter;
         self.under_way = None;
     }
 
-    pub(super) fn of_service(&self) -> Option<&Planned> {
+    pub(crate) fn of_service(&self) -> Option<&Planned> {
         self.of_service.as_ref()
     }
 
     /// Returns whether that is a change.
-    pub(super) fn plan_for_service(&mut self, planned: Option<Planned>) -> bool {
+    pub(crate) fn plan_for_service(&mut self, planned: Option<Planned>) -> bool {
         let is_new = self.of_service != planned;
         self.of_service = planned;
         is_new

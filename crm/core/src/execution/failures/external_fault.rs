@@ -5,22 +5,22 @@
 //! then counts no failure and does not give up the group. It leaves running resources alone. It
 //! retries a resource that cannot start, with short pauses at first.
 
-use super::Want;
 use super::disk_fault::DiskSuspicion;
-use super::group::GroupState;
-use super::outputs::Outputs;
-use super::resource::{FailureResponse, ResourceState, cut};
-use super::status_schedule::RARELY;
 use crate::data::operation::{OpOutcome, OpResult, WATCHED};
 use crate::data::packet::GroupPhase;
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
+use crate::execution::Want;
+use crate::execution::checks::status_schedule::RARELY;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::{FailureResponse, ResourceState, cut};
 use crate::model::OnFail;
 use crate::types::time::{Span, Time};
 
 /// The attribute by which an agent reports an external fault.
 const OUTSIDE: &str = "outside";
-pub(super) const ELIGIBLE: &str = "eligible";
+pub(crate) const ELIGIBLE: &str = "eligible";
 /// The pause before the first retry. It doubles with each retry, up to `PAUSE_MAX`.
 const PAUSE_FIRST: Span = Span::millis(250);
 const PAUSE_MAX: Span = Span::secs(3);
@@ -35,8 +35,8 @@ const PUT_BACK_MAX: u32 = 16;
 
 /// Why a resource that is wanted cannot work here now.
 #[derive(Clone, Debug, Hash)]
-pub(super) struct ExternalFault {
-    pub(super) why: String,
+pub(crate) struct ExternalFault {
+    pub(crate) why: String,
     /// `status` detects the fault too, so it will detect its end. Otherwise only a new start can.
     seen: bool,
     again_at: Time,
@@ -44,24 +44,24 @@ pub(super) struct ExternalFault {
 
 /// The known external causes for one resource.
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct ExternalFaults {
+pub(crate) struct ExternalFaults {
     /// The current fault.
-    pub(super) fault: Option<ExternalFault>,
+    pub(crate) fault: Option<ExternalFault>,
     /// The number of consecutive fault reports, and the time of the last one.
     words: u32,
     last: Option<Time>,
     /// The fault that was last reported to the operator.
     last_reported: Option<String>,
     /// It was taken away, and gets one `start` before anything else is touched.
-    pub(super) in_place: bool,
+    pub(crate) in_place: bool,
     /// When the count of such restorations began, and the count.
     put_back: (Time, u32),
-    pub(super) disk: DiskSuspicion,
+    pub(crate) disk: DiskSuspicion,
 }
 
 /// The external fault that an agent gives as the reason for its failure. An explicit failure policy
 /// (`on_fail: ignore` or `block`) applies whatever the cause.
-pub(super) fn cause(resource: &ResourceState, result: &OpResult) -> Option<String> {
+pub(crate) fn cause(resource: &ResourceState, result: &OpResult) -> Option<String> {
     let judged = matches!(result.outcome, OpOutcome::Failed { .. } | OpOutcome::NotRunning);
     let moves = matches!(resource.spec.on_fail, OnFail::Restart | OnFail::Move);
     let said = result.attributes.get(OUTSIDE).filter(|_| judged && moves)?.trim();
@@ -71,25 +71,25 @@ pub(super) fn cause(resource: &ResourceState, result: &OpResult) -> Option<Strin
 }
 
 /// Whether the agent says that the resource could not run here now.
-pub(super) fn is_ineligible(result: &OpResult) -> bool {
+pub(crate) fn is_ineligible(result: &OpResult) -> bool {
     result.attributes.get(ELIGIBLE).is_some_and(|said| said.split_whitespace().next() == Some("no"))
 }
 
 impl ResourceState {
     /// Why it cannot work here now.
-    pub(super) fn external_fault(&self) -> Option<&str> {
+    pub(crate) fn external_fault(&self) -> Option<&str> {
         self.outside.fault.as_ref().map(|fault| fault.why.as_str())
     }
 
     /// Whether it is an address whose agent says that it cannot work on this node.
-    pub(super) fn is_unusable_address(&self) -> bool {
+    pub(crate) fn is_unusable_address(&self) -> bool {
         let is_refused = self.eligible.as_ref().is_some_and(|it| it.eligible == Some(false));
         let has_fault = self.outside.fault.as_ref().is_some_and(|fault| fault.seen);
         self.spec.is_like_an_address() && (is_refused || has_fault)
     }
 
     /// Counts one more report of an external fault. Returns when to check or to retry.
-    pub(super) fn pause(&mut self, now: Time) -> Time {
+    pub(crate) fn pause(&mut self, now: Time) -> Time {
         let outside = &mut self.outside;
         if outside.last.is_none_or(|last| now.since(last) >= FORGOTTEN_AFTER) {
             outside.words = 0;
@@ -121,7 +121,7 @@ impl ResourceState {
     }
 
     /// Decides after a status check whether the fault is over.
-    pub(super) fn assess_external_fault(&mut self, now: Time, result: &OpResult, goal: Want) {
+    pub(crate) fn assess_external_fault(&mut self, now: Time, result: &OpResult, goal: Want) {
         let fault = self.outside.fault.take();
         if self.phase != ResourcePhase::Stopped {
             return;
@@ -157,7 +157,7 @@ impl ResourceState {
 impl GroupState {
     /// Handles an external cause that `status` found for a resource that should run. Returns false
     /// if it found none.
-    pub(super) fn found_cause(
+    pub(crate) fn found_cause(
         &mut self,
         now: Time,
         i: usize,
@@ -199,7 +199,7 @@ impl GroupState {
     }
 
     /// Notes an external fault of a resource. `seen` is true if its `status` reported it.
-    pub(super) fn begin_external_fault(
+    pub(crate) fn begin_external_fault(
         &mut self,
         now: Time,
         i: usize,
@@ -221,7 +221,7 @@ impl GroupState {
 
     /// Something outside the cluster removed a running resource. The executor starts it again, with
     /// pauses if that keeps happening.
-    pub(super) fn taken_away(&mut self, now: Time, i: usize, why: String, outputs: &mut Outputs) {
+    pub(crate) fn taken_away(&mut self, now: Time, i: usize, why: String, outputs: &mut Outputs) {
         let resource = &mut self.resources[i];
         let again_at = resource.pause(now);
         resource.reason = Some(why.clone());
@@ -253,7 +253,7 @@ impl GroupState {
     }
 
     /// The first resource that cannot work here now, as its agent describes it.
-    pub(super) fn external_fault(&self) -> Option<&str> {
+    pub(crate) fn external_fault(&self) -> Option<&str> {
         self.resources.iter().find_map(ResourceState::external_fault)
     }
 }

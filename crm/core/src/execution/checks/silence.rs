@@ -2,13 +2,13 @@
 //! [`Silence`] has lasted too long. The time does not count while an earlier resource is the likely
 //! cause.
 
-use super::Want;
 use super::frozen::FROZEN;
-use super::group::GroupState;
-use super::resource::{Open, ResourceState, cut};
 use crate::data::operation::{Action, OpResult};
 use crate::data::silence::Silence;
 use crate::data::status::ResourcePhase;
+use crate::execution::Want;
+use crate::execution::group::GroupState;
+use crate::execution::resource::{Open, ResourceState, cut};
 use crate::model::OnFail;
 use crate::types::time::{Span, Time};
 
@@ -18,7 +18,7 @@ const ASK_EVERY: Span = Span::secs(1);
 
 impl GroupState {
     /// Notes whose silence has been excused until now. Call it before a result changes that.
-    pub(super) fn excuse_silence(&mut self, now: Time) {
+    pub(crate) fn excuse_silence(&mut self, now: Time) {
         let mut is_excused = false;
         for resource in &mut self.resources {
             if is_excused || resource.is_frozen() {
@@ -29,7 +29,7 @@ impl GroupState {
     }
 
     /// Returns true if a status check got no answer, and the resource still has time.
-    pub(super) fn waits_for_answer(
+    pub(crate) fn waits_for_answer(
         &mut self,
         now: Time,
         i: usize,
@@ -75,29 +75,29 @@ impl ResourceState {
     }
 
     /// Since when it has answered neither its agent nor its health check, and a text about that.
-    pub(super) fn unanswered(&self) -> Option<(Time, String)> {
+    pub(crate) fn unanswered(&self) -> Option<(Time, String)> {
         let by_agent = || Some((self.silence?.since, self.reason.clone()?));
         let counts = self.phase == ResourcePhase::Running && self.spec.on_fail != OnFail::Ignore;
         counts.then(|| by_agent().or_else(|| self.unanswered_probe())).flatten()
     }
 
     /// Whether the resources that depend on it may be waiting for it.
-    pub(super) fn is_stalled(&self) -> bool {
+    pub(crate) fn is_stalled(&self) -> bool {
         self.is_frozen() || self.silence.is_some() || self.unanswered().is_some()
     }
 
     /// Whether the stop of a later resource would probably hang.
-    pub(super) fn has_stalled_disk(&self) -> bool {
+    pub(crate) fn has_stalled_disk(&self) -> bool {
         self.silence.is_some_and(|it| it.of_disk) || (self.is_frozen() && self.spec.is_storage())
     }
 
     /// The silence as it counts towards the limit.
-    pub(super) fn counted_silence(&self) -> Option<Silence> {
+    pub(crate) fn counted_silence(&self) -> Option<Silence> {
         self.silence.map(|it| it.counted_from(self.silence_counts_from))
     }
 
     /// Whether an event, such as the exit of the server, waits behind a check that probably hangs.
-    pub(super) fn has_outdated_check(&self, now: Time) -> bool {
+    pub(crate) fn has_outdated_check(&self, now: Time) -> bool {
         let is_outdated =
             |it: &Open| it.action == Action::Status && it.hinted && !it.cancelled && !it.validates;
         self.counted_silence().is_some_and(|it| !it.is_too_long(now))

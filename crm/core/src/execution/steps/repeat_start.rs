@@ -4,14 +4,14 @@
 //! need it after an address has returned, because the kernel has dropped what they had set up on
 //! it. If such a call fails, the resource has not: its next `status` decides.
 
-use super::failure::describe;
-use super::group::GroupState;
 use super::next_step::Step;
-use super::outputs::Outputs;
-use super::resource::{Open, ResourceState, cut};
 use crate::data::operation::{Action, OpOutcome, OpResult};
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
+use crate::execution::failures::recovery::describe;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::{Open, ResourceState, cut};
 use crate::types::time::Time;
 
 /// The attribute by which a `status` asks for a `start`, with the reason.
@@ -20,7 +20,7 @@ const REPAIR: &str = "repair";
 const RETURNED: &str = "returned";
 
 /// The first resource that is due, once everything before it works.
-pub(super) fn next(group: &GroupState) -> Option<Step> {
+pub(crate) fn next(group: &GroupState) -> Option<Step> {
     let resources = &group.resources;
     let works = |r: &ResourceState| r.is_up() && r.external_fault().is_none() && !r.is_doubted();
     let i = resources.iter().position(|resource| resource.repeat_due)?;
@@ -31,24 +31,24 @@ pub(super) fn next(group: &GroupState) -> Option<Step> {
 }
 
 impl GroupState {
-    pub(super) fn has_address(&self) -> bool {
+    pub(crate) fn has_address(&self) -> bool {
         self.resources.iter().any(|resource| resource.spec.is_like_an_address())
     }
 
-    pub(super) fn announce_addresses(&mut self) {
+    pub(crate) fn announce_addresses(&mut self) {
         for resource in self.resources.iter_mut().filter(|r| r.spec.is_like_an_address()) {
             resource.repeat_due |= resource.phase == ResourcePhase::Running;
         }
     }
 
-    pub(super) fn repeat_hooks(&mut self) {
+    pub(crate) fn repeat_hooks(&mut self) {
         for resource in self.resources.iter_mut().filter(|r| r.spec.is_hook()) {
             resource.repeat_due |= resource.phase == ResourcePhase::Running;
         }
     }
 
     /// After a `status` that found the resource running.
-    pub(super) fn note_repair(&mut self, i: usize, result: &OpResult, outputs: &mut Outputs) {
+    pub(crate) fn note_repair(&mut self, i: usize, result: &OpResult, outputs: &mut Outputs) {
         let resource = &mut self.resources[i];
         let Some(why) = result.attributes.get(REPAIR) else { return };
         if resource.spec.is_like_an_address() && !std::mem::replace(&mut resource.repeat_due, true)
@@ -58,7 +58,7 @@ impl GroupState {
         }
     }
 
-    pub(super) fn repeat_ended(
+    pub(crate) fn repeat_ended(
         &mut self,
         now: Time,
         i: usize,

@@ -1,9 +1,9 @@
 //! A disk that does not answer makes the servers on it fail too. Restarting them would hang, and
 //! get the node fenced. So their failure is judged only after the disk has been read again.
 
-use super::group::GroupState;
-use super::resource::ResourceState;
 use crate::data::status::ResourcePhase;
+use crate::execution::group::GroupState;
+use crate::execution::resource::ResourceState;
 use crate::types::time::Time;
 
 /// The attribute of an agent whose `status` reads a disk that other nodes may share.
@@ -11,7 +11,7 @@ const READS_DISK: &str = "reads_disk";
 
 /// Whether a disk is the cause of a later resource's failure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) enum DiskSuspicion {
+pub(crate) enum DiskSuspicion {
     #[default]
     None,
     /// The first check that ends at this time or later will tell.
@@ -26,18 +26,18 @@ impl ResourceState {
     }
 
     /// Whether the later resources are left as they are, even if they have failed.
-    pub(super) fn excuses_later_ones(&self) -> bool {
+    pub(crate) fn excuses_later_ones(&self) -> bool {
         self.external_fault().is_some()
             || matches!(self.outside.disk, DiskSuspicion::Open(_) | DiskSuspicion::Confirmed)
     }
 }
 
 impl GroupState {
-    pub(super) fn awaits_disk(&self) -> bool {
+    pub(crate) fn awaits_disk(&self) -> bool {
         self.resources.iter().any(|it| it.reads_disk() && it.external_fault().is_some())
     }
 
-    pub(super) fn review_disks(&mut self, now: Time) {
+    pub(crate) fn review_disks(&mut self, now: Time) {
         let mut rest = self.resources.as_mut_slice();
         while let Some((disk, later)) = rest.split_first_mut() {
             disk.outside.disk = match disk.outside.disk {

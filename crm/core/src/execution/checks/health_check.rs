@@ -8,17 +8,17 @@
 //! If the check fails after a fresh start and no other node is left to try, the cause is probably
 //! elsewhere, as in a back end. The resource is then *tolerated*: reported, and left running.
 
-use super::ExecuteOutput;
-use super::Want;
-use super::group::GroupState;
-use super::outputs::Outputs;
-use super::resource::{FailureResponse, ResourceState, cut};
 use crate::data::checks::{
     CheckFailure, CheckFault, CheckOrder, CheckRun, CheckSubject, Health, LastProbe,
 };
 use crate::data::packet::FailureKind;
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
+use crate::execution::ExecuteOutput;
+use crate::execution::Want;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::{FailureResponse, ResourceState, cut};
 use crate::model::{Check, OnFail};
 use crate::types::hashing::hash_by;
 use crate::types::time::{Span, Time};
@@ -38,12 +38,12 @@ pub(crate) enum Alternative {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct HealthCheck {
+pub(crate) struct HealthCheck {
     /// The check that the shell runs.
     running: Option<(CheckRun, Arc<Check>)>,
     health: Health,
     /// It passes, but its last probe failed.
-    pub(super) wavering: bool,
+    pub(crate) wavering: bool,
     /// Since when those probes have got no answer.
     silent_since: Option<Time>,
     /// The resource was started, and its check must pass by this time.
@@ -53,10 +53,10 @@ pub(super) struct HealthCheck {
     /// Another program has restarted it or an earlier resource. It has until then to pass again.
     grace_until: Option<Time>,
     /// The resource counts as failed because of this check, and not because of its agent.
-    pub(super) has_failed_it: bool,
+    pub(crate) has_failed_it: bool,
     /// An edit has changed it while the resource ran, and it has not passed since. So it is more
     /// likely wrong than the resource.
-    pub(super) is_unproven: bool,
+    pub(crate) is_unproven: bool,
     /// Since when the resource is tolerated, and why.
     tolerated: Option<(Time, Alternative)>,
 }
@@ -66,7 +66,7 @@ hash_by!(HealthCheck: health wavering first_pass_by releases_addresses grace_unt
     without running);
 
 impl HealthCheck {
-    pub(super) fn deadline(&self) -> Option<Time> {
+    pub(crate) fn deadline(&self) -> Option<Time> {
         self.running.as_ref().and(self.first_pass_by.or(self.grace_until))
     }
 
@@ -81,7 +81,7 @@ impl HealthCheck {
 
 impl ResourceState {
     /// The agent's `start` has succeeded.
-    pub(super) fn await_check(&mut self, now: Time) {
+    pub(crate) fn await_check(&mut self, now: Time) {
         let by = now + self.spec.timeouts.start;
         self.check.is_unproven = false;
         self.check.first_pass_by = self.spec.check.as_ref().map(|_| by);
@@ -90,7 +90,7 @@ impl ResourceState {
 
     /// Discards the probes so far, and gives the server as long to come up as after a start. A
     /// series of quick restarts must not put the verdict off for ever, so only a wait `extends` that time.
-    pub(super) fn check_anew(&mut self, now: Time, extends: bool, outputs: &mut Outputs) {
+    pub(crate) fn check_anew(&mut self, now: Time, extends: bool, outputs: &mut Outputs) {
         if self.phase == ResourcePhase::Running && self.spec.check.is_some() {
             self.check.stop(outputs);
             self.check.grace_until.take_if(|_| extends);
@@ -99,14 +99,14 @@ impl ResourceState {
     }
 
     /// Whether its start is not complete yet. A failure that would be ignored is not waited for.
-    pub(super) fn awaits_check(&self) -> bool {
+    pub(crate) fn awaits_check(&self) -> bool {
         self.phase == ResourcePhase::Running
             && self.check.first_pass_by.is_some()
             && !self.check.releases_addresses
             && self.spec.on_fail != OnFail::Ignore
     }
 
-    pub(super) fn is_tolerated(&self) -> bool {
+    pub(crate) fn is_tolerated(&self) -> bool {
         self.phase == ResourcePhase::Failed && self.verdict == FailureResponse::Tolerate
     }
 
@@ -127,18 +127,18 @@ impl ResourceState {
     }
 
     /// Whether its check keeps a failed resource from counting as recovered.
-    pub(super) fn is_held_down_by_check(&self) -> bool {
+    pub(crate) fn is_held_down_by_check(&self) -> bool {
         self.check.running.is_some() && !self.check.health.is_passing()
     }
 
     /// Since when the probes of a check that has not failed yet have got no answer, and a text.
-    pub(super) fn unanswered_probe(&self) -> Option<(Time, String)> {
+    pub(crate) fn unanswered_probe(&self) -> Option<(Time, String)> {
         let (since, (_, check)) = self.check.silent_since.zip(self.check.running.as_ref())?;
         Some((since, format!("{} does not answer its check ({})", self.spec.id, check.probe)))
     }
 
     /// Why it is not simply running or stopped.
-    pub(super) fn remark(&self) -> Option<String> {
+    pub(crate) fn remark(&self) -> Option<String> {
         self.reason.clone().or_else(|| self.check_remark())
     }
 
@@ -176,7 +176,7 @@ impl GroupState {
     }
 
     /// Starts and stops checks as the resources need them, and acts on their verdicts.
-    pub(super) fn update_checks(&mut self, now: Time, maintenance: bool, outputs: &mut Outputs) {
+    pub(crate) fn update_checks(&mut self, now: Time, maintenance: bool, outputs: &mut Outputs) {
         for i in 0..self.resources.len() {
             if self.resources[i].spec.check.is_some() || self.resources[i].check.is_in_use() {
                 self.run_check(now, i, maintenance, outputs);
@@ -262,7 +262,7 @@ impl GroupState {
     }
 
     /// Notes how the last probe of a check has ended, if it is a check of this group.
-    pub(super) fn probed(
+    pub(crate) fn probed(
         &mut self,
         now: Time,
         run: CheckRun,
@@ -283,7 +283,7 @@ impl GroupState {
     }
 
     /// Takes a new verdict, if it is about a check of this group.
-    pub(super) fn checked(
+    pub(crate) fn checked(
         &mut self,
         now: Time,
         run: CheckRun,
@@ -318,7 +318,7 @@ impl GroupState {
         }
     }
 
-    pub(super) fn check_fault(&self) -> Option<CheckFault> {
+    pub(crate) fn check_fault(&self) -> Option<CheckFault> {
         let first =
             |is_it: fn(&Health) -> bool| self.resources.iter().find(|it| is_it(&it.check.health));
         let found = first(Health::is_failing)
@@ -327,7 +327,7 @@ impl GroupState {
     }
 
     /// The least favourable verdict of the group's checks. A group without checks passes.
-    pub(super) fn check_health(&self) -> Health {
+    pub(crate) fn check_health(&self) -> Health {
         let checked = self.resources.iter().filter(|resource| resource.spec.check.is_some());
         let worst =
             checked.map(|resource| &resource.check.health).min_by_key(|health| match health {
@@ -345,7 +345,7 @@ impl HealthCheck {
         self.running.is_some() || self.first_pass_by.is_some()
     }
 
-    pub(super) fn stop(&mut self, outputs: &mut Outputs) {
+    pub(crate) fn stop(&mut self, outputs: &mut Outputs) {
         (self.health, self.wavering, self.silent_since) = (Health::Pending, false, None);
         (self.has_failed_it, self.tolerated) = (false, None);
         if let Some((run, _)) = self.running.take() {

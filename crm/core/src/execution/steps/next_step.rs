@@ -4,16 +4,16 @@
 //! plans ahead, so it never acts on outdated state.
 
 use super::change::{Change, next_change};
-use super::group::GroupState;
 use super::repeat_start;
-use super::resource::ResourceState;
 use crate::data::status::ResourcePhase;
+use crate::execution::group::GroupState;
+use crate::execution::resource::ResourceState;
 use crate::rules::Rule;
 use crate::types::time::Time;
 
 /// One step of one group; numbers are positions in the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(crate) enum Step {
     Start(usize),
     /// Call `start` again for a resource that runs.
     Repeat(usize),
@@ -30,20 +30,20 @@ pub(super) enum Step {
 }
 
 impl Step {
-    pub(super) fn is_for_start(self) -> bool {
+    pub(crate) fn is_for_start(self) -> bool {
         matches!(self, Step::Start(_) | Step::CancelForStart(_))
     }
 }
 
 /// A status check that is due. It comes after all other steps.
-pub(super) fn check(group: &GroupState, now: Time) -> Option<Step> {
+pub(crate) fn check(group: &GroupState, now: Time) -> Option<Step> {
     let due = |i: &usize| group.next_check_at(*i, group.maintenance).is_some_and(|at| at <= now);
     let outdated = || group.resources.iter().position(|it| it.has_outdated_check(now));
     (0..group.resources.len()).find(due).map(Step::Check).or_else(|| outdated().map(Step::Cancel))
 }
 
 /// The next step towards the group's goal, if it needs one now.
-pub(super) fn act(group: &GroupState) -> Option<Step> {
+pub(crate) fn act(group: &GroupState) -> Option<Step> {
     let floor = group.floor();
     let landed = |floor| group.all_stopped_from(floor) && group.all_idle_from(floor);
     if floor.is_some_and(landed) {

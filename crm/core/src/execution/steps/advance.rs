@@ -1,24 +1,24 @@
 //! Carries out the steps of one group, and opens the calls of its agents.
 
-use super::edit::Clearance;
-use super::group::GroupState;
 use super::next_step::{self, Step};
-use super::outputs::Outputs;
-use super::resource::Open;
-use super::validation::{EditRules, Restart};
-use super::{ExecuteOutput, Want};
 use crate::data::operation::{Action, DataFacts, Operation};
 use crate::data::planned_move::MoveStage;
 use crate::data::readiness::ResourceOrder;
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
+use crate::execution::edits::progress::Clearance;
+use crate::execution::edits::validation::{EditRules, Restart};
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::Open;
+use crate::execution::{ExecuteOutput, Want};
 use crate::types::id::GroupId;
 use crate::types::time::Time;
 use crm_collections::SortedMap;
 
 impl GroupState {
     /// Takes all steps that are possible now.
-    pub(super) fn advance(
+    pub(crate) fn advance(
         &mut self,
         now: Time,
         counters: Option<&SortedMap<GroupId, u64>>,
@@ -119,7 +119,7 @@ impl GroupState {
     }
 
     /// Opens an operation on a resource. See [`Operation::validates`].
-    pub(super) fn call(
+    pub(crate) fn call(
         &mut self,
         now: Time,
         i: usize,

@@ -1,6 +1,6 @@
 //! Decides how a group has to change next. The executor and the preview both follow this decision.
 
-use super::Want;
+use crate::execution::Want;
 
 /// What a node is to do with a group.
 #[derive(Clone, Copy, Debug)]

@@ -4,11 +4,11 @@
 //! restart first waits for the groups that require it (R38). Those on this node stop by themselves.
 //! The coordinator stops the others, because the base reports that it is stopping.
 
-use super::Want;
-use super::group::GroupState;
 use super::next_step::Step;
-use super::resource::ResourceState;
 use crate::data::packet::GroupPhase;
+use crate::execution::Want;
+use crate::execution::group::GroupState;
+use crate::execution::resource::ResourceState;
 use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
@@ -35,8 +35,8 @@ pub(crate) enum Dependent {
 }
 
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Order {
-    pub(super) ties: Ties,
+pub(crate) struct Order {
+    pub(crate) ties: Ties,
     others: Others,
     wait: Wait,
 }
@@ -69,22 +69,22 @@ enum Wait {
 }
 
 impl Order {
-    pub(super) fn must_stop(&self) -> bool {
+    pub(crate) fn must_stop(&self) -> bool {
         self.others.waiting_base.is_some()
     }
 
-    pub(super) fn waits_until(&self) -> Option<Time> {
+    pub(crate) fn waits_until(&self) -> Option<Time> {
         match self.wait {
             Wait::Until { end, .. } => Some(end),
             Wait::No | Wait::ForStuck | Wait::Expired => None,
         }
     }
 
-    pub(super) fn waits(&self) -> bool {
+    pub(crate) fn waits(&self) -> bool {
         matches!(self.wait, Wait::Until { .. } | Wait::ForStuck)
     }
 
-    pub(super) fn reason(&self) -> Option<String> {
+    pub(crate) fn reason(&self) -> Option<String> {
         let Others { missing_base, waiting_base, delays_stop, stuck, .. } = &self.others;
         let dependent = stuck.as_ref().or(delays_stop.as_ref()).filter(|_| self.waits());
         let dependent = dependent.map(|id| format!("group {id}, which requires it, stops first"));
@@ -95,7 +95,7 @@ impl Order {
 
 impl GroupState {
     /// The step, if the tied groups allow it now. Begins and ends the wait for the dependents.
-    pub(super) fn allowed(&mut self, now: Time, step: Option<Step>) -> Option<Step> {
+    pub(crate) fn allowed(&mut self, now: Time, step: Option<Step>) -> Option<Step> {
         let others = &self.order.others;
         let is_delayed = |stops: bool| match stops {
             true => others.delays_stop.is_some(),
@@ -157,7 +157,7 @@ impl GroupState {
 }
 
 /// Tells each group the state of the groups that it is tied to. Returns whether that has changed.
-pub(super) fn review_order(groups: &mut SortedMap<GroupId, GroupState>) -> bool {
+pub(crate) fn review_order(groups: &mut SortedMap<GroupId, GroupState>) -> bool {
     let phase = |id: &GroupId| groups.get(id).map_or(GroupPhase::Unknown, GroupState::phase);
     let others_of = |group: &GroupState| {
         let Ties { bases, dependents, .. } = &group.order.ties;

@@ -3,16 +3,16 @@
 //! A change that needs no restart applies at once. Otherwise the resources from the first
 //! difference on are stopped by their old definition and started by the new one.
 
-use super::ExecuteOutput;
-use super::edit::Clearance;
-use super::group::GroupState;
-use super::outputs::Outputs;
-use super::resource::{FailureResponse, ResourceState};
+use super::progress::Clearance;
 use super::validation::EditRules;
 use crate::data::operation::Action;
 use crate::data::packet::GroupPhase;
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
+use crate::execution::ExecuteOutput;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::{FailureResponse, ResourceState};
 use crate::model::{Group, Resource};
 use crate::types::backoff::Backoff;
 use crate::types::time::Time;
@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 impl GroupState {
     /// Takes a new definition, now as far as possible, the rest when it may (see [`Self::land`]).
-    pub(super) fn define(&mut self, now: Time, group: &Group, outputs: &mut Outputs) {
+    pub(crate) fn define(&mut self, now: Time, group: &Group, outputs: &mut Outputs) {
         let is_changed = !self.definition().eq(&group.resources);
         if is_changed {
             // Failures end with the definition that had them.
@@ -62,7 +62,7 @@ impl GroupState {
         self.replace_from(same, &group.resources);
     }
 
-    pub(super) fn replace_from(&mut self, from: usize, new: &[Resource]) {
+    pub(crate) fn replace_from(&mut self, from: usize, new: &[Resource]) {
         let had_edit = self.edit.incoming().is_some();
         self.edit.begin(from, self.resources.len(), new);
         if had_edit || self.edit.incoming().is_some() {
@@ -72,7 +72,7 @@ impl GroupState {
 
     /// A new daemon instance checks the resources of both definitions. If the earlier one runs
     /// completely, the edit may have been waiting for a readiness check, and must do so again.
-    pub(super) fn resume_edit(&mut self, rules: &EditRules) {
+    pub(crate) fn resume_edit(&mut self, rules: &EditRules) {
         let Some(earlier) = self.edit.take_recalled() else { return };
         let is_earlier =
             |it: &ResourceState| earlier.resources.iter().any(|old| old.is_same_thing(&it.spec));
@@ -88,14 +88,14 @@ impl GroupState {
     }
 
     /// The resources of the newest definition.
-    pub(super) fn definition(&self) -> impl Iterator<Item = &Resource> {
+    pub(crate) fn definition(&self) -> impl Iterator<Item = &Resource> {
         let kept = self.edit.incoming().map_or(usize::MAX, |incoming| incoming.from);
         let kept = self.resources.iter().take(kept).map(|resource| &resource.spec);
         kept.chain(self.edit.incoming().into_iter().flat_map(|it| &it.resources)).map(Arc::as_ref)
     }
 
     /// Continues under the name of `new`, which has the resources of the newest definition.
-    pub(super) fn rename(&mut self, now: Time, new: &Group, outputs: &mut Outputs) {
+    pub(crate) fn rename(&mut self, now: Time, new: &Group, outputs: &mut Outputs) {
         let old = std::mem::replace(&mut self.id, new.id.clone());
         for resource in &mut self.resources {
             // The next status check sets the watches up again.
@@ -116,7 +116,7 @@ impl GroupState {
     }
 
     /// Installs the new definition, once everything that had to stop has stopped.
-    pub(super) fn land(&mut self, now: Time, outputs: &mut Outputs) {
+    pub(crate) fn land(&mut self, now: Time, outputs: &mut Outputs) {
         self.restarts.finish();
         if self.edit.clearance() == Some(Clearance::Withdrawing) {
             return self.end_withdrawal(outputs);

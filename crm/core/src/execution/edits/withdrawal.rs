@@ -1,12 +1,12 @@
 //! If a resource fails that an edit has just added to a working group, the group goes on without
 //! the added resources. The edit then waits, as after a failed readiness check.
 
-use super::edit::{Clearance, Incoming};
-use super::group::GroupState;
-use super::outputs::Outputs;
-use super::resource::ResourceState;
+use super::progress::{Clearance, Incoming};
 use crate::data::packet::GroupPhase;
 use crate::data::status::event::EventData;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::ResourceState;
 use crate::types::id::ResourceId;
 use crate::types::time::{Span, Time};
 
@@ -15,7 +15,7 @@ const NEW_FOR: Span = Span::secs(60);
 
 impl Incoming {
     /// Until when this edit can be withdrawn, if it only adds to the `old` resources.
-    pub(super) fn withdrawable_until(&self, now: Time, old: &[ResourceState]) -> Option<Time> {
+    pub(crate) fn withdrawable_until(&self, now: Time, old: &[ResourceState]) -> Option<Time> {
         let mut old = old.iter().peekable();
         let mut until = now + NEW_FOR;
         for new in &self.resources {
@@ -32,7 +32,7 @@ impl Incoming {
 
 impl GroupState {
     /// Takes the new resources back, if the failed one is among them.
-    pub(super) fn withdraw(
+    pub(crate) fn withdraw(
         &mut self,
         now: Time,
         i: usize,
@@ -66,14 +66,14 @@ impl GroupState {
     }
 
     /// The resources that a waiting edit would add.
-    pub(super) fn withheld(&self) -> Vec<ResourceId> {
+    pub(crate) fn withheld(&self) -> Vec<ResourceId> {
         let waiting = self.edit.incoming().filter(|_| self.holds_edit());
         let names = waiting.into_iter().flat_map(|it| &it.resources).map(|it| it.id.clone());
         names.filter(|id| self.resources.iter().all(|it| it.spec.id != *id)).collect()
     }
 
     /// The new resources have stopped.
-    pub(super) fn end_withdrawal(&mut self, outputs: &mut Outputs) {
+    pub(crate) fn end_withdrawal(&mut self, outputs: &mut Outputs) {
         for new in self.resources.extract_if(.., |it| it.new_until.is_some()) {
             outputs.unwatch(&self.id, &new.spec.id);
         }

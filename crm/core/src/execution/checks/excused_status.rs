@@ -1,14 +1,15 @@
 //! Results of `status` that say nothing against the resource: another program is restarting it, the
 //! machine is short of something, or an earlier resource has yet to create its interface.
 
-use super::Want;
-use super::external_fault::ELIGIBLE;
-use super::group::GroupState;
-use super::outputs::Outputs;
-use super::resource::{FailureResponse, INVOCATION, ResourceState};
 use crate::data::operation::{Action, BUSY, MISSING_INTERFACE, OpOutcome, OpResult, SHORTAGE};
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
+use crate::execution::Want;
+use crate::execution::failures::external_fault::ELIGIBLE;
+use crate::execution::failures::recovery::describe;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::{FailureResponse, INVOCATION, ResourceState};
 use crate::types::time::{Span, Time};
 
 const ASK_AGAIN_AFTER: Span = Span::secs(1);
@@ -17,7 +18,7 @@ const SHORTAGE_MAX: Span = Span::secs(300);
 
 impl GroupState {
     /// Returns true if the result is dealt with, and is not to be judged.
-    pub(super) fn excuse_status(
+    pub(crate) fn excuse_status(
         &mut self,
         now: Time,
         i: usize,
@@ -64,14 +65,14 @@ impl GroupState {
             return false;
         }
         resource.take_attributes(result);
-        resource.reason = Some(super::failure::describe(resource, Action::Status, result));
+        resource.reason = Some(describe(resource, Action::Status, result));
         resource.next_check = now + ASK_AGAIN_AFTER;
         true
     }
 
     /// The result without its verdict on this node, if only an interface is missing that an earlier
     /// resource may create. A start that has failed for the lack of it settles the question.
-    pub(super) fn excuse_interface(&self, i: usize, result: &OpResult) -> Option<OpResult> {
+    pub(crate) fn excuse_interface(&self, i: usize, result: &OpResult) -> Option<OpResult> {
         let name = result.attributes.get(MISSING_INTERFACE)?;
         let may_create = |earlier: &ResourceState| earlier.spec.may_create_interface(name);
         let resource = &self.resources[i];
@@ -87,7 +88,7 @@ impl GroupState {
 
 impl ResourceState {
     /// Whether systemd may be restarting it. An open status check waits for such a job.
-    pub(super) fn may_be_busy(&self) -> bool {
+    pub(crate) fn may_be_busy(&self) -> bool {
         (self.excused_since.is_some() && self.attributes.contains_key(BUSY))
             || (self.spec.may_be_unit() && !self.is_idle())
     }

@@ -1,17 +1,17 @@
 //! When `status` is due: at once when nothing is known or an event came, else every interval.
 
-use super::Want;
-use super::group::GroupState;
-use super::resource::{FailureResponse, ResourceState};
 use crate::data::operation::{OpResult, WATCHED};
 use crate::data::status::ResourcePhase;
+use crate::execution::Want;
+use crate::execution::group::GroupState;
+use crate::execution::resource::{FailureResponse, ResourceState};
 use crate::types::id::{GroupId, ResourceId};
 use crate::types::time::{Span, Time};
 
 /// No polling faster than this, whatever the configuration says.
 const INTERVAL_MIN: Span = Span::millis(100);
 /// The number of intervals between two polls of a resource whose watches report every change.
-pub(super) const RARELY: u64 = 6;
+pub(crate) const RARELY: u64 = 6;
 /// Checks after events that changed nothing back off up to `HINT_GAP_MAX`, so that an agent whose
 /// `status` causes the event that it watches cannot spin (I10).
 const HINT_GAP_FIRST: Span = Span::millis(10);
@@ -27,7 +27,7 @@ const STOP_SETTLES: Span = Span::millis(20);
 
 impl GroupState {
     /// When `status` of a resource is due. `None` while it is not needed or an operation is open.
-    pub(super) fn next_check_at(&self, i: usize, maintenance: bool) -> Option<Time> {
+    pub(crate) fn next_check_at(&self, i: usize, maintenance: bool) -> Option<Time> {
         let resource = &self.resources[i];
         // A resource that is about to be stopped or recovered is no longer checked.
         let working = !maintenance && !self.is_stuck();
@@ -65,7 +65,7 @@ impl GroupState {
     }
 
     /// Checks whether a group that belongs elsewhere was started here, as during a maintenance.
-    pub(super) fn recheck_if_unwanted(
+    pub(crate) fn recheck_if_unwanted(
         &mut self,
         now: Time,
         is_meant: impl Fn(&ResourceId) -> bool,
@@ -80,20 +80,20 @@ impl GroupState {
     }
 
     /// Whether that check is under way. Nothing is stopped before its end, so the order holds (I2).
-    pub(super) fn is_rechecking(&self) -> bool {
+    pub(crate) fn is_rechecking(&self) -> bool {
         let is_idle = self.want == Want::Stop && !self.retiring && self.floor().is_none();
         is_idle && self.resources.iter().any(|resource| resource.recheck)
     }
 }
 
 impl ResourceState {
-    pub(super) fn interval(&self) -> Span {
+    pub(crate) fn interval(&self) -> Span {
         self.spec.interval.max(INTERVAL_MIN)
     }
 
     /// A running resource was found healthy again. If its watches report every failure, the next
     /// poll is only a safety net.
-    pub(super) fn skip_polling_if_watched(&mut self, now: Time) {
+    pub(crate) fn skip_polling_if_watched(&mut self, now: Time) {
         let watched = self.attributes.get(WATCHED).is_some_and(|said| said == "yes");
         if watched && self.spec.may_rest {
             self.next_check = now + self.interval() * RARELY;
@@ -101,7 +101,7 @@ impl ResourceState {
     }
 
     /// An agent may ask for an earlier check, for a change that no watch would report.
-    pub(super) fn check_when_asked(&mut self, now: Time, result: &OpResult) {
+    pub(crate) fn check_when_asked(&mut self, now: Time, result: &OpResult) {
         if let Some(millis) =
             result.attributes.get("recheck_ms").and_then(|it| it.parse::<u32>().ok())
         {
@@ -111,7 +111,7 @@ impl ResourceState {
     }
 
     /// After a clean stop no decision waits for the check, unless the resource has replicated data.
-    pub(super) fn delay_check_if_stopped(&mut self, now: Time) {
+    pub(crate) fn delay_check_if_stopped(&mut self, now: Time) {
         let is_clean = self.phase == ResourcePhase::Stopped && self.external_fault().is_none();
         if is_clean && self.spec.observe_everywhere && !self.spec.has_copies() {
             self.next_check = self.next_check.max(now + STOP_SETTLES);
@@ -120,7 +120,7 @@ impl ResourceState {
 
     /// The first poll after a start comes at a deterministic point in the second half of the
     /// interval, so that resources that start together are not always polled together.
-    pub(super) fn spread_checks(&mut self, now: Time, group: &GroupId) {
+    pub(crate) fn spread_checks(&mut self, now: Time, group: &GroupId) {
         let names = group.as_str().bytes().chain([0]).chain(self.spec.id.as_str().bytes());
         let mixed = names.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
@@ -132,12 +132,12 @@ impl ResourceState {
 
     /// Something about this resource changed while its start was under way, which has succeeded
     /// since.
-    pub(super) fn hint_of_start(&mut self, now: Time) {
+    pub(crate) fn hint_of_start(&mut self, now: Time) {
         self.next_check = self.next_check.min(now + START_SETTLES);
     }
 
     /// Something about this resource has changed, so check it at once.
-    pub(super) fn hint(&mut self, now: Time) {
+    pub(crate) fn hint(&mut self, now: Time) {
         if self.doubts == 0 {
             // A check that is still open may have been hanging.
             self.failure_time.changed(self.open.as_ref().map_or(now, |open| open.since));
@@ -146,7 +146,7 @@ impl ResourceState {
     }
 
     /// Checks at once, or when the open call has ended. After false alarms, it waits a little.
-    pub(super) fn check_soon(&mut self, now: Time) {
+    pub(crate) fn check_soon(&mut self, now: Time) {
         if let Some(open) = &mut self.open {
             open.hinted = true;
             return;

@@ -3,26 +3,26 @@
 //! That is an outage, but no failure: a stop would hang as well, and get the node fenced. A
 //! resource that does not answer is reported in the same way while it has time to recover.
 
-use super::group::GroupState;
-use super::outputs::Outputs;
-use super::resource::ResourceState;
 use crate::data::packet::GroupPhase;
 use crate::data::replication::PRIMARY;
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::ResourceState;
 use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
 
 /// The attribute by which an agent reports it.
-pub(super) const FROZEN: &str = "frozen";
+pub(crate) const FROZEN: &str = "frozen";
 /// For how long it has been so, if the agent knows that.
 const FROZEN_MS: &str = "frozen_ms";
 /// A shorter pause is normal, for example while DRBD's `fence-peer` handler runs.
 pub(crate) const TOLERATED_FREEZE: Span = Span::secs(2);
 
 #[derive(Clone, Debug, Hash)]
-pub(super) struct Frozen {
+pub(crate) struct Frozen {
     since: Time,
     /// Set once it counts as an outage.
     reason: Option<String>,
@@ -30,7 +30,7 @@ pub(super) struct Frozen {
 
 impl GroupState {
     /// Called whenever a call or a probe of resource `ended` has returned.
-    pub(super) fn update_frozen(&mut self, now: Time, ended: usize, outputs: &mut Outputs) {
+    pub(crate) fn update_frozen(&mut self, now: Time, ended: usize, outputs: &mut Outputs) {
         // An external fault says more than the silence that it causes.
         let has_external_fault = self.external_fault().is_some();
         let found = self.resources.iter().enumerate().find_map(|(i, it)| {
@@ -68,7 +68,7 @@ impl GroupState {
         }
     }
 
-    pub(super) fn frozen_reason(&self) -> Option<String> {
+    pub(crate) fn frozen_reason(&self) -> Option<String> {
         self.frozen.iter().chain(&self.frozen_by_primary).find_map(|it| it.reason.clone())
     }
 }
@@ -84,7 +84,7 @@ impl ResourceState {
 }
 
 /// The clients at the address of a frozen primary get no service either.
-pub(super) fn freeze_followers(
+pub(crate) fn freeze_followers(
     groups: &mut SortedMap<GroupId, GroupState>,
     now: Time,
     outputs: &mut Outputs,

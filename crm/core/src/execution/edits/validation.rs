@@ -5,16 +5,16 @@
 //! an edit also the agents' `validate`. If one fails, a restart that an operator has asked for is
 //! dropped. A restart for an edit waits, and the checks are repeated.
 
-use super::Want;
-use super::edit::Clearance;
-use super::group::GroupState;
-use super::outputs::Outputs;
-use super::resource::{Open, ResourceState, cut};
+use super::progress::Clearance;
 use crate::data::operation::{Action, INVALID, OpOutcome, OpResult};
 use crate::data::packet::RestartValidation;
 use crate::data::readiness::{ResourceOrder, resource_orders};
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
+use crate::execution::Want;
+use crate::execution::group::GroupState;
+use crate::execution::outputs::Outputs;
+use crate::execution::resource::{Open, ResourceState, cut};
 use crate::model::{Cluster, Resource};
 use crate::types::id::{GroupId, OpId, Stamp};
 use crate::types::time::{Span, Time};
@@ -38,16 +38,16 @@ pub(crate) enum Restart {
 
 /// What decides how all groups of this node take an edit.
 #[derive(Clone, Debug, Default)]
-pub(super) struct EditRules {
-    pub(super) cluster: Option<Arc<Cluster>>,
+pub(crate) struct EditRules {
+    pub(crate) cluster: Option<Arc<Cluster>>,
     /// The shell makes readiness checks.
-    pub(super) asks_agents: bool,
-    pub(super) is_forced: bool,
+    pub(crate) asks_agents: bool,
+    pub(crate) is_forced: bool,
 }
 
 impl EditRules {
     /// A service is protected by its rollout instead (R35).
-    pub(super) fn protects(&self, id: &GroupId) -> bool {
+    pub(crate) fn protects(&self, id: &GroupId) -> bool {
         self.asks_agents
             && !self.is_forced
             && self.cluster.as_ref().is_some_and(|it| it.service_group(id).is_none())
@@ -58,23 +58,23 @@ impl EditRules {
 pub(crate) type Planned = (Restart, Vec<Resource>);
 
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Validation {
+pub(crate) struct Validation {
     planned: Option<Planned>,
     /// The checks have to be made, or are under way.
     is_due: bool,
     /// The call that was made for this restart. The result of an earlier one may be outdated.
     call: Option<OpId>,
-    pub(super) refusal: Option<String>,
-    pub(super) repeat_at: Option<Time>,
+    pub(crate) refusal: Option<String>,
+    pub(crate) repeat_at: Option<Time>,
 }
 
 impl Validation {
-    pub(super) fn report(&self) -> Option<RestartValidation> {
+    pub(crate) fn report(&self) -> Option<RestartValidation> {
         let running = self.is_due.then_some(RestartValidation::Running);
         self.refusal.clone().map(RestartValidation::Failed).or(running)
     }
 
-    pub(super) fn has_passed(&self, restart: Restart) -> bool {
+    pub(crate) fn has_passed(&self, restart: Restart) -> bool {
         self.restart() == Some(restart) && !self.is_due && self.refusal.is_none()
     }
 
@@ -99,7 +99,7 @@ impl Validation {
 
 impl GroupState {
     /// Works out which restart is planned, and lets an edit go ahead once its checks have passed.
-    pub(super) fn review_validation(
+    pub(crate) fn review_validation(
         &mut self,
         now: Time,
         counters: Option<&SortedMap<GroupId, u64>>,
@@ -172,7 +172,7 @@ impl GroupState {
     }
 
     /// Makes the checks that are due, in the place of a status check of one resource.
-    pub(super) fn begin_validation(&mut self, now: Time, rules: &EditRules, outputs: &mut Outputs) {
+    pub(crate) fn begin_validation(&mut self, now: Time, rules: &EditRules, outputs: &mut Outputs) {
         // A result must be fresh when the restart begins. A service's standby has no goal here.
         let may_restart = self.goal() == Want::Run || self.restarts.of_service().is_some();
         let Validation { planned: Some((_, tested)), is_due: true, call: None, .. } =
@@ -211,7 +211,7 @@ impl GroupState {
         tested.iter().map(order).collect()
     }
 
-    pub(super) fn validation_ended(
+    pub(crate) fn validation_ended(
         &mut self,
         now: Time,
         (i, open): (usize, &Open),

@@ -1,0 +1,6 @@
+//! Handles the failures of resources.
+
+pub(super) mod disk_fault;
+pub(super) mod external_fault;
+pub(super) mod failure_time;
+pub(super) mod recovery;
