@@ -33,7 +33,7 @@ pub(super) struct GroupState {
     pub(super) want: Want,
     pub(super) maintenance: bool,
     pub(super) order: Order,
-    pub(super) word: DataFacts,
+    pub(super) data_facts: DataFacts,
     /// The coordinator's last request to check the replicated resources.
     pub(super) data_request: Option<CheckRequest>,
     pub(super) frozen: Option<Frozen>,
@@ -61,7 +61,7 @@ pub(super) struct GroupState {
     /// The failures after a start, since the last edit, `crm restart` or `crm clear`.
     pub(super) crashes: u32,
     /// Every resource has been checked once.
-    pub(super) looked: bool,
+    pub(super) all_checked: bool,
     /// Only what this daemon instance has started can be running (AS6).
     pub(super) since_boot: bool,
     /// The phase that was last reported to the operator, and since when.
@@ -85,7 +85,7 @@ impl GroupState {
             want: Want::Hold,
             maintenance: false,
             order: Order::default(),
-            word: DataFacts::default(),
+            data_facts: DataFacts::default(),
             data_request: None,
             frozen: None,
             follow: group.follow.clone(),
@@ -103,7 +103,7 @@ impl GroupState {
             alternative: Alternative::Available,
             restarted: VecDeque::new(),
             crashes: 0,
-            looked: false,
+            all_checked: false,
             since_boot,
             announced: GroupPhase::Unknown,
             since: now,
@@ -112,13 +112,13 @@ impl GroupState {
 
     /// True if nothing should have started the resource (AS6). That counts as a proof only if its
     /// agent can neither check nor stop it.
-    pub(super) fn is_untouched(&self, resource: &ResourceState) -> bool {
-        self.since_boot && !resource.touched
+    pub(super) fn never_ran(&self, resource: &ResourceState) -> bool {
+        self.since_boot && !resource.may_have_run
     }
 
     /// How many inconclusive status checks lead to a stop.
-    pub(super) fn doubts_enough(&self, resource: &ResourceState) -> u32 {
-        if self.is_untouched(resource) { 2 } else { 1 }
+    pub(super) fn unclear_answers_before_stop(&self, resource: &ResourceState) -> u32 {
+        if self.never_ran(resource) { 2 } else { 1 }
     }
 
     /// The wanted state, unless this node has a reason of its own to stop the group.
@@ -143,12 +143,12 @@ impl GroupState {
             first_down: resources().position(|it| !it.is_up()),
             stopped_from: resources().rposition(|it| !it.is_stopped()).map_or(0, |last| last + 1),
             is_stuck: self.is_stuck() || self.is_rechecking(),
-            is_blocked: failed.any(|it| it.verdict == FailureResponse::Block),
+            is_blocked: failed.any(|it| it.response == FailureResponse::Block),
         }
     }
 
     /// The lowest resource that must go down once, for a restart or a new definition.
-    pub(super) fn floor(&self) -> Option<usize> {
+    pub(super) fn restarts_from(&self) -> Option<usize> {
         self.orders().restarts_from()
     }
 
@@ -175,12 +175,12 @@ impl GroupState {
         self.resources.iter().position(|other| !other.is_idle() && other.spec.id == *name)
     }
 
-    pub(super) fn all_stopped_from(&self, floor: usize) -> bool {
-        self.resources.iter().skip(floor).all(ResourceState::is_stopped)
+    pub(super) fn all_stopped_from(&self, from: usize) -> bool {
+        self.resources.iter().skip(from).all(ResourceState::is_stopped)
     }
 
-    pub(super) fn all_idle_from(&self, floor: usize) -> bool {
-        self.resources.iter().skip(floor).all(ResourceState::is_idle)
+    pub(super) fn all_idle_from(&self, from: usize) -> bool {
+        self.resources.iter().skip(from).all(ResourceState::is_idle)
     }
 
     /// Sets the wanted state. Only a lasting `Stop` resets `gave_up`.

@@ -5,7 +5,7 @@ use super::failures::external_fault::{self, is_ineligible};
 use super::failures::recovery::{describe, lacks_something};
 use super::group::GroupState;
 use super::outputs::Outputs;
-use super::resource::{FailureResponse, Open, ResourceState, cut};
+use super::resource::{FailureResponse, OpenCall, ResourceState, truncate_line};
 use crate::data::operation::{Action, BUSY, OpOutcome, OpResult, SHORTAGE};
 use crate::data::packet::{Eligibility, FailureKind};
 use crate::data::status::ResourcePhase;
@@ -27,17 +27,17 @@ enum Answer {
 
 impl GroupState {
     /// An operation on a resource has ended; nothing of it is left over.
-    pub(super) fn ended(
+    pub(super) fn call_ended(
         &mut self,
         now: Time,
         i: usize,
-        open: Open,
+        open: OpenCall,
         result: &OpResult,
         outputs: &mut Outputs,
     ) {
         self.excuse_silence(now);
         if open.validates {
-            if open.hinted {
+            if open.needs_another_check {
                 self.resources[i].check_soon(now);
             }
             return self.validation_ended(now, (i, &open), result, outputs);
@@ -73,8 +73,8 @@ impl GroupState {
         resource.read_peers(&open, result);
         resource.check_when_asked(now, result);
         let started = open.action == Action::Start && resource.phase == ResourcePhase::Running;
-        match (open.hinted, started) {
-            (true, true) => resource.hint_of_start(now),
+        match (open.needs_another_check, started) {
+            (true, true) => resource.note_event_during_start(now),
             (true, false) => resource.check_soon(now),
             (false, _) => {}
         }
@@ -87,14 +87,14 @@ impl GroupState {
         &mut self,
         now: Time,
         i: usize,
-        open: &Open,
+        open: &OpenCall,
         result: &OpResult,
         outputs: &mut Outputs,
     ) {
         let resource = &mut self.resources[i];
         resource.take_attributes(result);
         let reason = describe(resource, Action::Start, result);
-        let in_place = resource.outside.in_place;
+        let in_place = resource.external_faults.in_place;
         match result.outcome {
             OpOutcome::Done | OpOutcome::RunningPromoted => {
                 resource.set(ResourcePhase::Running, None);
@@ -128,7 +128,7 @@ impl GroupState {
             // It may be half started: a stop follows.
             _ => {
                 resource.set(ResourcePhase::Failed, Some(reason.clone()));
-                resource.verdict = FailureResponse::Recover;
+                resource.response = FailureResponse::Recover;
             }
         }
         resource.next_check = now + resource.interval();
@@ -141,7 +141,7 @@ impl GroupState {
         match external_fault::cause(resource, result) {
             _ if is_ignored && self.resources.len() > 1 => {
                 self.resources[i].phase = ResourcePhase::Failed;
-                self.resources[i].verdict = FailureResponse::Ignore;
+                self.resources[i].response = FailureResponse::Ignore;
                 let (group, resource, _) = self.event_subject(i);
                 outputs.event(EventData::ResourceFailed { group, resource, reason });
             }
@@ -156,7 +156,7 @@ impl GroupState {
         resource.take_attributes(result);
         let id = resource.spec.id.clone();
         if matches!(result.outcome, OpOutcome::Done | OpOutcome::NotRunning) {
-            self.stopped(now, i, outputs);
+            self.mark_stopped(now, i, outputs);
             return;
         }
         let reason = describe(resource, Action::Stop, result);
@@ -164,10 +164,10 @@ impl GroupState {
         if result.attributes.contains_key(BUSY) && resource.spec.agent.class == AgentClass::Systemd
         {
             resource.set(ResourcePhase::Failed, Some(reason));
-            resource.verdict = FailureResponse::Recover;
+            resource.response = FailureResponse::Recover;
             return;
         }
-        if self.is_untouched(&self.resources[i]) {
+        if self.never_ran(&self.resources[i]) {
             // There is no evidence that it was running. A status check decides.
             let resource = &mut self.resources[i];
             resource.set(ResourcePhase::Unknown, Some(reason));
@@ -184,7 +184,7 @@ impl GroupState {
     }
 
     /// A resource is proved stopped.
-    fn stopped(&mut self, now: Time, i: usize, outputs: &mut Outputs) {
+    fn mark_stopped(&mut self, now: Time, i: usize, outputs: &mut Outputs) {
         let group = &self.id;
         let resource = &mut self.resources[i];
         // Keep the reason why the group was given up or is waiting.
@@ -202,12 +202,12 @@ impl GroupState {
         &mut self,
         now: Time,
         i: usize,
-        open: &Open,
+        open: &OpenCall,
         result: &OpResult,
         outputs: &mut Outputs,
     ) {
         let goal = self.goal();
-        let untouched = self.is_untouched(&self.resources[i]);
+        let never_ran = self.never_ran(&self.resources[i]);
         let resource = &mut self.resources[i];
         // The answer may predate a stop.
         if open.cancelled {
@@ -216,16 +216,16 @@ impl GroupState {
         }
         let before = resource.phase;
         let reason = describe(resource, Action::Status, result);
-        resource.looked = Some(now);
+        resource.last_status_at = Some(now);
         resource.unsure = false;
         resource.recheck = false;
         resource.next_check = now + resource.interval();
         resource.take_attributes(result);
-        resource.observe(result, &reason);
+        resource.read_eligibility(result, &reason);
         resource.read_findings(result);
         // A resource that ran here a moment ago was started somehow, even if its agent is missing
         // now.
-        let unseen = before == ResourcePhase::Unknown && !resource.touched;
+        let unseen = before == ResourcePhase::Unknown && !resource.may_have_run;
         let lacks = unseen && lacks_something(&resource.spec, Action::Status, result.outcome);
         let answer = answer(result.outcome, lacks);
         if self.waits_for_answer(now, i, open, result) || self.found_cause(now, i, result, outputs)
@@ -249,7 +249,7 @@ impl GroupState {
                 outputs.event(EventData::FoundRunning { group, resource, agent });
             }
             (Answer::Running, ResourcePhase::Failed)
-                if resource.verdict != FailureResponse::Recover
+                if resource.response != FailureResponse::Recover
                     && !resource.is_held_down_by_check() =>
             {
                 resource.set(ResourcePhase::Running, None);
@@ -260,7 +260,7 @@ impl GroupState {
                 resource.set(ResourcePhase::Stopped, None);
             }
             (Answer::NotRunning, ResourcePhase::StopFailed) => {
-                self.stopped(now, i, outputs);
+                self.mark_stopped(now, i, outputs);
                 let (group, resource, agent) = self.event_subject(i);
                 outputs.event(EventData::FoundStopped { group, resource, agent });
             }
@@ -274,13 +274,13 @@ impl GroupState {
                 if resource.repeats_stop && !result.attributes.contains_key(SHORTAGE) =>
             {
                 resource.set(ResourcePhase::Failed, resource.reason.clone());
-                resource.verdict = FailureResponse::Recover;
+                resource.response = FailureResponse::Recover;
             }
-            (Answer::Missing, ResourcePhase::Unknown) if !resource.touched => {
+            (Answer::Missing, ResourcePhase::Unknown) if !resource.may_have_run => {
                 resource.set(ResourcePhase::Stopped, Some(reason));
             }
             (Answer::Unclear | Answer::Missing, ResourcePhase::Unknown)
-                if untouched && resource.unstoppable =>
+                if never_ran && resource.unstoppable =>
             {
                 resource.set(ResourcePhase::Stopped, Some(reason));
                 let (group, resource, agent) = self.event_subject(i);
@@ -289,7 +289,7 @@ impl GroupState {
             (Answer::Unclear | Answer::Missing, ResourcePhase::Unknown) => {
                 resource.doubts = resource.doubts.saturating_add(1);
                 resource.reason = Some(reason);
-                if (goal == Want::Run || untouched) && resource.doubts == 1 {
+                if (goal == Want::Run || never_ran) && resource.doubts == 1 {
                     resource.next_check = now;
                 }
             }
@@ -332,7 +332,7 @@ fn answer(outcome: OpOutcome, lacks_something: bool) -> Answer {
 impl ResourceState {
     /// Reads whether this node could serve the data from the attribute `eligible`: `yes`, `no`, or
     /// anything else for unknown. The reason follows there, or is the reason of the call.
-    fn observe(&mut self, result: &OpResult, failure: &str) {
+    fn read_eligibility(&mut self, result: &OpResult, failure: &str) {
         if !self.spec.observe_everywhere {
             self.eligible = None;
             return;
@@ -341,18 +341,18 @@ impl ResourceState {
             result.outcome,
             OpOutcome::Done | OpOutcome::RunningPromoted | OpOutcome::NotRunning
         );
-        let said =
+        let attribute =
             result.attributes.get(external_fault::ELIGIBLE).map_or("", String::as_str).trim();
-        let (word, why) = said.split_once(char::is_whitespace).unwrap_or((said, ""));
-        let eligible = match word {
+        let (value, why) = attribute.split_once(char::is_whitespace).unwrap_or((attribute, ""));
+        let eligible = match value {
             "yes" if answered => Some(true),
             "no" if answered => Some(false),
             _ => None,
         };
-        let words = [why, result.reason.as_deref().unwrap_or_default()];
-        let reason = match words.into_iter().find(|words| !words.is_empty()) {
+        let reasons = [why, result.reason.as_deref().unwrap_or_default()];
+        let reason = match reasons.into_iter().find(|text| !text.is_empty()) {
             _ if !answered => failure.to_owned(),
-            Some(words) => cut(words),
+            Some(text) => truncate_line(text),
             None if eligible.is_some() => String::new(),
             None => format!("{} does not say whether it is eligible", self.spec.agent),
         };

@@ -2,7 +2,7 @@
 //! checks when the coordinator asks for that (R33).
 
 use super::group::GroupState;
-use super::resource::{Open, ResourceState, cut};
+use super::resource::{OpenCall, ResourceState, truncate_line};
 use crate::data::data_report::{
     CheckRequest, DataFinding, DataReport, FindingLevel, PeerCopy, Resync,
 };
@@ -67,7 +67,7 @@ impl DataState {
 impl ResourceState {
     /// Reads the attribute `peers` from the result of any action. A copy stays behind until it is
     /// reported as current, so that the check after a stop cannot hide what the stop has seen.
-    pub(super) fn read_peers(&mut self, open: &Open, result: &OpResult) {
+    pub(super) fn read_peers(&mut self, open: &OpenCall, result: &OpResult) {
         if !self.spec.has_copies() || open.cancelled {
             return;
         }
@@ -106,7 +106,7 @@ impl ResourceState {
                 name.strip_prefix(prefix).is_some_and(|number| number.parse::<u8>().is_ok())
             };
             let texts = result.attributes.iter().filter(move |(name, _)| is_meant(name));
-            texts.map(move |(_, text)| (level, cut(text)))
+            texts.map(move |(_, text)| (level, truncate_line(text)))
         });
         self.data.findings = findings
             .take(FINDINGS_MAX)
@@ -122,13 +122,15 @@ impl ResourceState {
                 left_seconds: number("left_seconds"),
             }
         });
-        self.data.discard_command = result.attributes.get("discard_command").map(|text| cut(text));
+        self.data.discard_command =
+            result.attributes.get("discard_command").map(|text| truncate_line(text));
         self.data.discarded = result.attributes.get("discarded").is_some_and(|it| it == "yes");
         self.data.disk_answers = result.attributes.contains_key("disk_answers");
         self.data.awaits_peer = result.attributes.contains_key("awaits_peer");
-        self.data.generation = result.attributes.get("generation").map(|text| cut(text));
+        self.data.generation = result.attributes.get("generation").map(|text| truncate_line(text));
         let hosts = result.attributes.get("copy_hosts").into_iter();
-        self.data.hosts = hosts.flat_map(|text| text.split_whitespace().map(cut)).collect();
+        self.data.hosts =
+            hosts.flat_map(|text| text.split_whitespace().map(truncate_line)).collect();
         self.data.settings =
             result.attributes.get(SAME_SETTINGS).map(|text| pairs(text)).unwrap_or_default();
     }
@@ -136,28 +138,28 @@ impl ResourceState {
 
 impl GroupState {
     /// Takes new facts about the data, and repeats the checks whose result they may change.
-    pub(super) fn set_data_facts(&mut self, now: Time, word: DataFacts) {
+    pub(super) fn set_data_facts(&mut self, now: Time, facts: DataFacts) {
         let is_off = |facts: &DataFacts| facts.early_takeover == EarlyTakeover::Off;
-        if (word.freshest != self.word.freshest && self.all_stopped_from(0))
-            || is_off(&word) != is_off(&self.word)
+        if (facts.freshest != self.data_facts.freshest && self.all_stopped_from(0))
+            || is_off(&facts) != is_off(&self.data_facts)
         {
             self.check_data(now);
         }
-        if word.history != self.word.history {
+        if facts.history != self.data_facts.history {
             for resource in self.resources.iter_mut().filter(|it| it.spec.has_copies()) {
                 resource.false_alarms = 0;
                 resource.data.discarded = false;
                 resource.check_soon(now);
             }
         }
-        self.word = word;
+        self.data_facts = facts;
     }
 
     /// Checks the resources that report their peers, now or when their open call has ended.
     pub(super) fn check_data(&mut self, now: Time) {
         for resource in self.resources.iter_mut().filter(|it| it.data.reports_peers()) {
             resource.false_alarms = 0;
-            resource.hint(now);
+            resource.note_event(now);
         }
     }
 
@@ -198,10 +200,11 @@ impl GroupState {
         report.generation = generations.collect::<Option<Vec<_>>>().map(|all| all.join(" "));
         report.generation.take_if(|text| text.is_empty());
         report.disk_answers = reporting().map(|data| data.disk_answers).min() == Some(true);
-        let at_best = match self.frozen.is_none() && replicated.all(|it| it.looked.is_some()) {
-            true => PeerCopy::Current,
-            false => PeerCopy::Unknown,
-        };
+        let at_best =
+            match self.frozen.is_none() && replicated.all(|it| it.last_status_at.is_some()) {
+                true => PeerCopy::Current,
+                false => PeerCopy::Unknown,
+            };
         for node in candidates {
             let worst = reporting().filter_map(|data| data.copy_on(&node, nodes)).max();
             report.peers.extend(worst.map(|copy| (node, copy.max(at_best))));
@@ -214,6 +217,6 @@ impl GroupState {
 
 /// Reads `NAME=VALUE NAME=VALUE`.
 fn pairs(text: &str) -> SortedMap<String, String> {
-    let pairs = text.split_whitespace().filter_map(|word| word.split_once('='));
+    let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }

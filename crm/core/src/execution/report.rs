@@ -2,7 +2,7 @@
 
 use super::Want;
 use super::group::GroupState;
-use super::resource::{Open, ResourceState};
+use super::resource::{OpenCall, ResourceState};
 use crate::data::operation::Action;
 use crate::data::packet::{
     DeferredChange, Eligibility, GroupPhase, GroupReport, RestartValidation,
@@ -42,17 +42,17 @@ impl GroupState {
         }
         let unknown = self.resources.iter().any(|r| r.phase == ResourcePhase::Unknown);
         let changing = self.resources.iter().any(ResourceState::is_changing);
-        if unknown && !changing && !(self.looked && goal == Want::Run) {
+        if unknown && !changing && !(self.all_checked && goal == Want::Run) {
             return GroupPhase::Unknown;
         }
         let up = self.resources.iter().all(ResourceState::is_up) && self.external_fault().is_none();
         let stopping = self.resources.iter().any(|r| r.phase == ResourcePhase::Stopping);
-        let restarts = self.floor().is_some() && !self.maintenance;
+        let restarts = self.restarts_from().is_some() && !self.maintenance;
         match goal {
             _ if self.order.waits() => GroupPhase::Stopping,
             Want::Run | Want::Hold if up && !restarts => GroupPhase::Running,
             Want::Stop => GroupPhase::Stopping,
-            Want::Hold if stopping && self.floor().is_none() => GroupPhase::Stopping,
+            Want::Hold if stopping && self.restarts_from().is_none() => GroupPhase::Stopping,
             Want::Run | Want::Hold => GroupPhase::Starting,
         }
     }
@@ -129,13 +129,13 @@ impl GroupState {
     /// Which resource keeps the group from simply running or being stopped, and why.
     fn reason(&self, phase: GroupPhase) -> Option<String> {
         let first = |phase: ResourcePhase| self.resources.iter().find(|r| r.phase == phase);
-        let worded = || self.resources.iter().find_map(ResourceState::remark);
+        let first_remark = || self.resources.iter().find_map(ResourceState::remark);
         match phase {
             GroupPhase::Running => {
                 let failed = first(ResourcePhase::Failed).and_then(|r| r.reason.clone());
                 failed.or_else(|| first(ResourcePhase::Running)?.reason.clone())
             }
-            GroupPhase::Stopped => worded().or_else(|| self.order.reason()),
+            GroupPhase::Stopped => first_remark().or_else(|| self.order.reason()),
             GroupPhase::Failed => self.gave_up.clone(),
             GroupPhase::StopFailed => {
                 // The cluster decides the consequences.
@@ -143,12 +143,12 @@ impl GroupState {
             }
             GroupPhase::Unknown => {
                 let unknown = first(ResourcePhase::Unknown)?;
-                let silent = || format!("{} has not been checked yet", unknown.spec.id);
-                Some(unknown.reason.clone().unwrap_or_else(silent))
+                let unchecked = || format!("{} has not been checked yet", unknown.spec.id);
+                Some(unknown.reason.clone().unwrap_or_else(unchecked))
             }
             _ if self.planned.is_draining() => Some("its connections are being drained".to_owned()),
             GroupPhase::Starting | GroupPhase::Stopping => {
-                let own = self.gave_up.clone().or_else(worded);
+                let own = self.gave_up.clone().or_else(first_remark);
                 own.or_else(|| self.order.reason()).or_else(|| self.under_way())
             }
         }
@@ -162,8 +162,8 @@ impl GroupState {
             return Some("the configuration changed what runs".into());
         }
         let busy = self.resources.iter().find(|resource| resource.is_changing())?;
-        let word = busy.open.as_ref()?.action.as_str();
-        Some(format!("{word} of {} is under way", busy.spec.id))
+        let action = busy.open.as_ref()?.action.as_str();
+        Some(format!("{action} of {} is under way", busy.spec.id))
     }
 
     /// Whether this node could run the group, as its agents say; `None` if none of them gives an
@@ -177,7 +177,7 @@ impl GroupState {
         let answers = observed.filter_map(|resource| {
             let known = resource.eligible.clone();
             if !resource.spec.has_copies() {
-                return known.filter(|word| word.eligible.is_some());
+                return known.filter(|answer| answer.eligible.is_some());
             }
             Some(known.unwrap_or_else(|| Eligibility {
                 eligible: None,
@@ -193,9 +193,9 @@ impl GroupState {
         let stays = self.on_disk_error == OnDiskError::Stay
             && self.goal() == Want::Run
             && self.phase() == GroupPhase::Starting;
-        least.map(|word| Eligibility {
-            eligible: word.eligible.filter(|yes| *yes || !stays),
-            ..word
+        least.map(|answer| Eligibility {
+            eligible: answer.eligible.filter(|yes| *yes || !stays),
+            ..answer
         })
     }
 
@@ -217,7 +217,7 @@ impl GroupState {
         matches!(phase, GroupPhase::Starting | GroupPhase::Unknown)
             && self.goal() != Want::Stop
             && self.edit.extended_from().is_some_and(|count| {
-                self.floor().is_none_or(|floor| floor >= count)
+                self.restarts_from().is_none_or(|from| from >= count)
                     && self.resources.iter().take(count).all(ResourceState::is_up)
             })
     }
@@ -275,7 +275,7 @@ impl GroupState {
     pub(super) fn overdue(&mut self, now: Time) -> Vec<EventData> {
         let group = self.id.clone();
         let late = |resource: &mut ResourceState| {
-            let open: &mut Open = resource.open.as_mut()?;
+            let open: &mut OpenCall = resource.open.as_mut()?;
             open.overdue_at().filter(|at| *at <= now)?;
             open.overdue = true;
             let (id, action) = (&resource.spec.id, open.action.as_str());

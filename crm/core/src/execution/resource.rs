@@ -43,11 +43,11 @@ pub(super) struct ResourceState {
     pub(super) eligible: Option<Eligibility>,
     pub(super) data: DataState,
     /// At most one operation at a time.
-    pub(super) open: Option<Open>,
+    pub(super) open: Option<OpenCall>,
     /// When `status` is due.
     pub(super) next_check: Time,
     /// When the last status ended.
-    pub(super) looked: Option<Time>,
+    pub(super) last_status_at: Option<Time>,
     pub(super) failure_time: FailureTime,
     /// Events in a row that led to a status which found nothing new.
     pub(super) false_alarms: u32,
@@ -56,14 +56,14 @@ pub(super) struct ResourceState {
     /// Since the last status, a resource was stopped that may be the same thing as this one.
     pub(super) unsure: bool,
     /// This daemon instance has tried to start it, or has seen it running.
-    pub(super) touched: bool,
+    pub(super) may_have_run: bool,
     /// It was to be stopped because its status was unclear, and the stop was not possible either.
     pub(super) unstoppable: bool,
     /// With phase `Failed`: how the failure is handled.
-    pub(super) verdict: FailureResponse,
+    pub(super) response: FailureResponse,
     /// Restarts in place since the last clear.
     pub(super) restarts: u32,
-    pub(super) outside: ExternalFaults,
+    pub(super) external_faults: ExternalFaults,
     pub(super) check: HealthCheck,
     /// It runs, and its `start` is to be called again.
     pub(super) repeat_due: bool,
@@ -89,7 +89,7 @@ pub(super) struct ResourceState {
 
 /// An operation under way.
 #[derive(Clone, Debug, Hash)]
-pub(super) struct Open {
+pub(super) struct OpenCall {
     pub(super) op: OpId,
     pub(super) action: Action,
     pub(super) since: Time,
@@ -100,7 +100,7 @@ pub(super) struct Open {
     pub(super) validates: bool,
     pub(super) cancelled: bool,
     /// An event arrived while it was open, so another check follows.
-    pub(super) hinted: bool,
+    pub(super) needs_another_check: bool,
     /// It has been reported as overdue.
     pub(super) overdue: bool,
     /// The last request that had arrived when it began.
@@ -111,7 +111,7 @@ pub(super) struct Open {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum FailureResponse {
     /// Not decided yet.
-    Open,
+    Undecided,
     /// Stop it, and start it again if the group is wanted.
     Recover,
     /// Reported only; the resources after it stay as they are.
@@ -134,16 +134,16 @@ impl ResourceState {
             data: DataState::default(),
             open: None,
             next_check: now,
-            looked: None,
+            last_status_at: None,
             failure_time: FailureTime::default(),
             false_alarms: 0,
             doubts: 0,
             unsure: false,
-            touched: false,
+            may_have_run: false,
             unstoppable: false,
-            verdict: FailureResponse::Open,
+            response: FailureResponse::Undecided,
             restarts: 0,
-            outside: ExternalFaults::default(),
+            external_faults: ExternalFaults::default(),
             check: HealthCheck::default(),
             repeat_due: false,
             recheck: false,
@@ -168,7 +168,7 @@ impl ResourceState {
             ResourcePhase::Running => !self.awaits_check(),
             ResourcePhase::Failed => {
                 matches!(
-                    self.verdict,
+                    self.response,
                     FailureResponse::Ignore | FailureResponse::Tolerate | FailureResponse::Block
                 )
             }
@@ -177,7 +177,7 @@ impl ResourceState {
     }
 
     /// Whether it counts as running, but needs a `status` before anything is started on it.
-    pub(super) fn is_doubted(&self) -> bool {
+    pub(super) fn needs_confirmation(&self) -> bool {
         self.phase == ResourcePhase::Running && (self.doubts > 0 || self.unsure)
     }
 
@@ -195,21 +195,21 @@ impl ResourceState {
         self.reason = reason;
         self.doubts = 0;
         self.unsure = false;
-        self.outside.in_place &= phase == ResourcePhase::Starting;
+        self.external_faults.in_place &= phase == ResourcePhase::Starting;
         self.repeat_due &= phase == ResourcePhase::Running;
         self.recheck = false;
         self.excused_since = None;
         (self.silence, self.observed_since) = (None, None);
         self.repeats_stop = false;
-        self.touched |= phase == ResourcePhase::Running;
-        self.verdict = FailureResponse::Open;
+        self.may_have_run |= phase == ResourcePhase::Running;
+        self.response = FailureResponse::Undecided;
     }
 
     /// Whether this action is a probe: the resource has not been seen running here.
     pub(super) fn is_probed_by(&self, action: Action) -> bool {
         match action {
             Action::Status => !matches!(self.phase, ResourcePhase::Running | ResourcePhase::Failed),
-            Action::Stop => !self.touched,
+            Action::Stop => !self.may_have_run,
             Action::Start | Action::Promote | Action::Demote | Action::Sync => false,
         }
     }
@@ -238,7 +238,7 @@ impl ResourceState {
             let millis = result.attributes.get(name).and_then(|it| it.parse::<u32>().ok());
             *timeout = millis.map_or(*timeout, |millis| Span::millis(millis.into()));
         }
-        self.invocation = result.attributes.get(INVOCATION).map(|it| cut(it));
+        self.invocation = result.attributes.get(INVOCATION).map(|it| truncate_line(it));
         // A volume has not thawed just because its agent hangs too.
         let hangs = result.outcome == OpOutcome::TimedOut && self.spec.is_storage();
         let frozen = self.attributes.remove(FROZEN).filter(|_| hangs);
@@ -248,23 +248,23 @@ impl ResourceState {
             .filter(|(name, _)| ![SAME_SETTINGS, INVOCATION].contains(&name.as_str()))
             .filter(|(name, _)| !UNIT_TIMEOUTS.contains(&name.as_str()))
             .take(ATTRIBUTES_MAX)
-            .map(|(name, value)| (cut(name), cut(value)))
+            .map(|(name, value)| (truncate_line(name), truncate_line(value)))
             .collect();
         self.attributes.extend(frozen.map(|why| (FROZEN.to_owned(), why)));
     }
 
     /// Whether it has a failure that has not been handled yet, or an unclear result that a second
     /// check confirmed.
-    pub(super) fn is_unjudged(&self) -> bool {
+    pub(super) fn has_unhandled_failure(&self) -> bool {
         match self.phase {
-            ResourcePhase::Failed => self.verdict == FailureResponse::Open,
+            ResourcePhase::Failed => self.response == FailureResponse::Undecided,
             ResourcePhase::Unknown => self.doubts >= 2 && self.is_idle(),
             _ => false,
         }
     }
 }
 
-impl Open {
+impl OpenCall {
     /// When it will be reported as overdue.
     pub(super) fn overdue_at(&self) -> Option<Time> {
         (!self.overdue).then(|| self.since + self.timeout + OVERDUE_AFTER)
@@ -272,7 +272,7 @@ impl Open {
 }
 
 /// The first bytes of a text, cut between characters, on one line.
-pub(super) fn cut(text: &str) -> String {
+pub(super) fn truncate_line(text: &str) -> String {
     let mut end = text.len().min(TEXT_BYTES_MAX);
     while !text.is_char_boundary(end) {
         end -= 1;

@@ -79,7 +79,7 @@ pub(crate) struct Fences {
     /// When this node last stepped down in order to be fenced.
     gave_way: Option<Time>,
     /// The power queries to the devices of silent nodes during the other side's turn.
-    looks: SortedMap<NodeId, power_checks::PowerCheck>,
+    power_checks: SortedMap<NodeId, power_checks::PowerCheck>,
     /// What the devices of each node have reported since its last heartbeat.
     readings: SortedMap<NodeId, power_readings::Readings>,
     wiring: miswired_devices::Wiring,
@@ -90,7 +90,7 @@ pub(crate) struct Fences {
     power_on: power_on::PowerOn,
 }
 
-hash_by!(Fences: open waiting gave_way looks readings wiring next_level pinged power_on;
+hash_by!(Fences: open waiting gave_way power_checks readings wiring next_level pinged power_on;
     without next last logged);
 
 /// The effects of fencing on the other components.
@@ -130,8 +130,8 @@ impl Fences {
     pub(crate) fn deadline(&self, now: Time) -> Option<Time> {
         let open = self.open.values().map(Attempt::deadline);
         let waits = self.waiting.values().map(|(at, _)| *at);
-        let looks = self.looks.values().map(|look| look.again);
-        open.chain(waits).chain(looks).filter(|at| *at > now).min()
+        let power_checks = self.power_checks.values().map(|check| check.again);
+        open.chain(waits).chain(power_checks).filter(|at| *at > now).min()
     }
 
     /// When a device is to be asked to switch this silent node off: after the pause in a tie, or
@@ -367,7 +367,7 @@ impl Fences {
             self.last.remove(name);
         }
         self.end_power_checks(env, name, out);
-        self.looks.remove(name);
+        self.power_checks.remove(name);
         // Its devices can be compared with a running node now, and it may have been recabled while
         // it was away.
         check_devices(env, name, out);

@@ -51,16 +51,16 @@ impl Fences {
             let devices = cluster.fencing.devices_of(&node);
             let Some(longest) = devices.iter().map(|device| device.timeout).max() else { continue };
             let again = view.env.now + longest + AGAIN;
-            let mut look =
+            let mut check =
                 PowerCheck { open: SortedMap::new(), asked: view.env.now, off: None, again };
             for (number, device) in devices.iter().enumerate() {
                 self.next += 1;
                 let request = FenceId(self.next);
-                look.open.insert(request, number);
+                check.open.insert(request, number);
                 let (target, device) = (node.clone(), Box::new(device.clone()));
                 out.output(Output::Fence { request, target, device, order: Order::ReadPower });
             }
-            self.looks.insert(node, look);
+            self.power_checks.insert(node, check);
         }
     }
 
@@ -92,9 +92,9 @@ impl Fences {
         };
 
         let due = |node: &NodeId| {
-            let look = self.looks.get(node);
+            let check = self.power_checks.get(node);
             let asked = self.open.contains_key(node);
-            !asked && look.is_none_or(|look| look.off.is_none() && look.again <= view.env.now)
+            !asked && check.is_none_or(|check| check.off.is_none() && check.again <= view.env.now)
         };
         missing.into_iter().filter(due).collect()
     }
@@ -108,17 +108,18 @@ impl Fences {
         out: &mut Outbox<Effect>,
     ) {
         let now = view.env.now;
-        let mut looks = self.looks.iter_mut();
-        let Some((node, look)) = looks.find(|(_, look)| look.open.contains_key(&id)) else {
+        let mut power_checks = self.power_checks.iter_mut();
+        let Some((node, check)) = power_checks.find(|(_, check)| check.open.contains_key(&id))
+        else {
             return;
         };
-        let Some(position) = look.open.remove(&id) else { return };
-        if look.open.is_empty() {
+        let Some(position) = check.open.remove(&id) else { return };
+        if check.open.is_empty() {
             let heard = view.peers().get(node).and_then(|peer| peer.heard);
             let is_long = now.since(heard.unwrap_or(view.env.started)) > LONG_SILENCE;
-            look.again = now + if is_long { AGAIN * 10 } else { AGAIN };
+            check.again = now + if is_long { AGAIN * 10 } else { AGAIN };
         }
-        let (node, asked) = (node.clone(), look.asked);
+        let (node, asked) = (node.clone(), check.asked);
         let Some(cluster) = view.env.config.clone() else { return };
         let Some(device) = cluster.fencing.devices_of(&node).get(position) else { return };
         self.note_answer(view, &node, device, result, asked);
@@ -136,8 +137,8 @@ impl Fences {
             out.push(Effect::PowerReported(node.clone(), None));
         }
 
-        if let Some(look) = self.looks.get_mut(&node).filter(|look| look.off != off) {
-            look.off = off;
+        if let Some(check) = self.power_checks.get_mut(&node).filter(|check| check.off != off) {
+            check.off = off;
             out.push(Effect::Replan);
         }
     }
@@ -176,12 +177,12 @@ impl Fences {
     /// Whether a level of that silent node reports that its power is off, and no device contradicts
     /// it so far.
     pub(super) fn reports_off(&self, node: &NodeId) -> bool {
-        self.looks.get(node).is_some_and(|look| look.off.is_some())
+        self.power_checks.get(node).is_some_and(|check| check.off.is_some())
     }
 
     /// The order that turns a reported "off" into a proof.
     pub(super) fn confirmation(&self, target: &NodeId) -> Option<(u32, Order)> {
-        Some((self.looks.get(target)?.off?, Order::Confirm))
+        Some((self.power_checks.get(target)?.off?, Order::Confirm))
     }
 
     /// The level of `target` to use now in a tie, and the order that it may be given.
@@ -212,8 +213,8 @@ impl Fences {
         target: &NodeId,
         out: &mut Outbox<Effect>,
     ) {
-        if let Some(look) = self.looks.get_mut(target) {
-            (look.off, look.again) = (None, view.env.now + AGAIN);
+        if let Some(check) = self.power_checks.get_mut(target) {
+            (check.off, check.again) = (None, view.env.now + AGAIN);
         }
         if view.may_be_booting(target) || view.silent_successors().contains(target) {
             out.push(Effect::PowerReported(target.clone(), None));
@@ -226,9 +227,9 @@ impl Fences {
 
     /// Cancels the power queries about that node, and keeps their results.
     pub(super) fn end_power_checks(&mut self, env: &Env, node: &NodeId, out: &mut Outbox<Effect>) {
-        let Some(look) = self.looks.get_mut(node) else { return };
-        let open = std::mem::take(&mut look.open);
-        look.again = env.now + AGAIN;
+        let Some(check) = self.power_checks.get_mut(node) else { return };
+        let open = std::mem::take(&mut check.open);
+        check.again = env.now + AGAIN;
         for request in open.into_keys() {
             out.output(Output::CancelFence { request });
         }
@@ -254,7 +255,7 @@ impl Fences {
 
     /// The nodes for which [`Self::reports_off`] holds.
     pub(crate) fn powered_off(&self) -> SortedSet<NodeId> {
-        self.looks.keys().filter(|node| self.reports_off(node)).cloned().collect()
+        self.power_checks.keys().filter(|node| self.reports_off(node)).cloned().collect()
     }
 }
 

@@ -69,7 +69,7 @@ impl Fences {
         let turn = view.turn(&tied);
         let mut wanted: Vec<(NodeId, Why)> = Vec::new();
         // A coordinator that stepped down in vain has to plan again in order to repeat that.
-        let mut look_again: Option<Time> =
+        let mut review_at: Option<Time> =
             self.gave_way.map(|at| at + GIVES_WAY_AGAIN).filter(|at| *at > view.env.now);
         for (name, peer) in view.peers() {
             if !cluster.has_device(name) || peer.is_proved_dead() {
@@ -94,7 +94,7 @@ impl Fences {
             if (stop_failed || cannot_give_way) && peer.alive {
                 if peer.instances.has_successor(view.env.now, view.env.timing.deadtime) {
                     let soon = view.env.now + view.env.timing.keepalive;
-                    look_again = Some(look_again.map_or(soon, |other| other.min(soon)));
+                    review_at = Some(review_at.map_or(soon, |other| other.min(soon)));
                 } else {
                     wanted.push((name.clone(), Why::StopFailed));
                 }
@@ -115,9 +115,9 @@ impl Fences {
             let decides = surrounded || (half && tied.contains(name));
             if !decides {
                 let soon = view.env.now + view.env.timing.keepalive;
-                look_again = Some(look_again.map_or(soon, |other| other.min(soon)));
+                review_at = Some(review_at.map_or(soon, |other| other.min(soon)));
             } else if view.env.now < at {
-                look_again = Some(look_again.map_or(at, |other| other.min(at)));
+                review_at = Some(review_at.map_or(at, |other| other.min(at)));
             } else if tied.contains(name) {
                 wanted.push((name.clone(), Why::Tie));
             } else {
@@ -133,7 +133,7 @@ impl Fences {
             }
             self.want_fence(view, &name, why, out);
         }
-        self.wake_planner_at(view.env, look_again, out);
+        self.wake_planner_at(view.env, review_at, out);
     }
 
     /// R21 on the coordinator itself: a stop failed here and a device could power this machine off,

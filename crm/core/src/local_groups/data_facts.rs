@@ -11,16 +11,16 @@ use crm_collections::SortedMap;
 
 pub(super) fn data_facts(view: View<'_>) -> SortedMap<GroupId, DataFacts> {
     let groups = view.last_known_state().into_iter().flat_map(|(_, cluster)| &cluster.groups);
-    let words = groups.map(|group| {
+    let all_facts = groups.map(|group| {
         let recorded = view.applied().map(|it| recorded_facts(view, group, &it.record));
-        let mut word = DataFacts { history: history(view, group), ..recorded.unwrap_or_default() };
-        word.freshest &= word.history != DataHistory::RolledBack;
-        if group.early_takeover && word.early_takeover == EarlyTakeover::Off {
-            word.early_takeover = EarlyTakeover::On;
+        let mut facts = DataFacts { history: history(view, group), ..recorded.unwrap_or_default() };
+        facts.freshest &= facts.history != DataHistory::RolledBack;
+        if group.early_takeover && facts.early_takeover == EarlyTakeover::Off {
+            facts.early_takeover = EarlyTakeover::On;
         }
-        (group.id.clone(), word)
+        (group.id.clone(), facts)
     });
-    words.collect()
+    all_facts.collect()
 }
 
 /// R39: a node acts on its own rollback at once, and does not wait for the mark.

@@ -152,8 +152,8 @@ impl LocalGroups {
         record: &Record,
     ) -> Option<String> {
         let ineligible = || {
-            let said = self.report.eligible.get(&group.id)?;
-            (said.eligible == Some(false)).then(|| said.reason.clone())
+            let answer = self.report.eligible.get(&group.id)?;
+            (answer.eligible == Some(false)).then(|| answer.reason.clone())
         };
         let failed = || {
             let failures = record.failures.get(&group.id)?.get(&env.id)?;

@@ -34,7 +34,7 @@ use std::hash::Hash;
 /// The most unknown nodes that are remembered at one time.
 const UNKNOWN_NODES_MAX: usize = 64;
 /// A record can be large, so it is resent only after this long.
-const TELL_AGAIN: Span = Span::secs(2);
+const REPORT_AGAIN_AFTER: Span = Span::secs(2);
 
 /// The unknown nodes that have sent packets recently, and the answers that they got.
 #[derive(Clone, Debug, Default, Hash)]
@@ -110,9 +110,9 @@ impl Membership {
             _ => unknown.speaks = Some(now),
         }
 
-        let tell = unknown.reported.is_none_or(|at| now.since(at) >= TELL_AGAIN);
+        let is_report_due = unknown.reported.is_none_or(|at| now.since(at) >= REPORT_AGAIN_AFTER);
         let message = match record {
-            Some(record) if tell => {
+            Some(record) if is_report_due => {
                 unknown.reported = Some(now);
                 Message::Removed { record: Box::new(record.clone()) }
             }

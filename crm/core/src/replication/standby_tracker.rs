@@ -48,7 +48,7 @@ impl StandbyTracker {
     }
 
     /// Takes in the result of a `status` call for the primary on `own`. `holders` are the ledger's.
-    pub(super) fn look(
+    pub(super) fn read_status(
         &mut self,
         now: Time,
         service: &Service,
@@ -56,15 +56,15 @@ impl StandbyTracker {
         holders: &SortedSet<&NodeId>,
         result: &OpResult,
     ) {
-        let said = |name: &str| result.attributes.get(name).map_or("", String::as_str);
+        let attribute = |name: &str| result.attributes.get(name).map_or("", String::as_str);
         let (max_bytes, max_age) = service.lag_limits();
-        let Some(position) = Position::parse(said("position")) else {
+        let Some(position) = Position::parse(attribute("position")) else {
             // The server refuses the agent, and its standbys may fall behind unseen.
             if self.marks.back().is_some_and(|(at, _)| now.since(*at) > max_age) {
                 self.streams.values_mut().for_each(|stream| stream.near = Some(false));
             }
             // The commits that wait for them may be what holds every connection.
-            let waited = said("frozen_ms").parse::<u32>().map(|it| Span::millis(it.into()));
+            let waited = attribute("frozen_ms").parse::<u32>().map(|it| Span::millis(it.into()));
             if waited.is_ok_and(|waited| waited >= LONGEST_BLIND_WAIT) {
                 for stream in self.streams.values_mut() {
                     (stream.streams, stream.missing) = (false, true);
@@ -72,7 +72,7 @@ impl StandbyTracker {
             }
             return;
         };
-        let awaits: Vec<&str> = said("awaits").split_whitespace().collect();
+        let awaits: Vec<&str> = attribute("awaits").split_whitespace().collect();
         // An agent that does not report this always waits for all.
         let any = result.attributes.get("awaits_any").map(|value| value == "yes");
         self.applied.take_if(|applied| {
@@ -86,7 +86,7 @@ impl StandbyTracker {
         self.last.retain(|node, _| service.nodes.contains(node));
         self.streams.clear();
         for node in service.nodes.iter().filter(|node| *node != own) {
-            let flushed = value_of(said("standbys"), node).and_then(Position::parse);
+            let flushed = value_of(attribute("standbys"), node).and_then(Position::parse);
             let last = self.last.entry(node.clone()).or_insert((now, None));
             if flushed.is_some() {
                 *last = (now, flushed);
@@ -95,7 +95,8 @@ impl StandbyTracker {
             let lag_bytes = last.1.map(|has| position.0.saturating_sub(has.0));
             let near = lag_bytes.map(|lag| lag <= max_bytes && last.1 >= due);
             let passed = self.applied.as_ref().filter(|_| flushed >= Some(self.barrier));
-            let (copied, to_copy) = progress(value_of(said("copying"), node)).unwrap_or_default();
+            let (copied, to_copy) =
+                progress(value_of(attribute("copying"), node)).unwrap_or_default();
             let stream = Stream {
                 streams: flushed.is_some(),
                 missing,
@@ -106,7 +107,9 @@ impl StandbyTracker {
                 lag_bytes,
                 copied,
                 to_copy,
-                duplicated: said("duplicates").split_whitespace().any(|it| it == node.as_str()),
+                duplicated: attribute("duplicates")
+                    .split_whitespace()
+                    .any(|it| it == node.as_str()),
             };
             self.streams.insert(node.clone(), stream);
         }
@@ -127,7 +130,7 @@ impl StandbyTracker {
 
 /// The value of a node in `alpha=1 beta=2`.
 fn value_of<'a>(list: &'a str, node: &NodeId) -> Option<&'a str> {
-    list.split_whitespace().find_map(|word| word.strip_prefix(node.as_str())?.strip_prefix('='))
+    list.split_whitespace().find_map(|pair| pair.strip_prefix(node.as_str())?.strip_prefix('='))
 }
 
 fn progress(text: Option<&str>) -> Option<(u64, u64)> {

@@ -41,7 +41,9 @@ impl GroupState {
         if is_busy || was_restarted || has_waited {
             // Probes that failed during the other program's work do not count, nor do those of the
             // resources that depend on this one.
-            self.resources[i..].iter_mut().for_each(|it| it.check_anew(now, has_waited, outputs));
+            self.resources[i..]
+                .iter_mut()
+                .for_each(|it| it.restart_health_check(now, has_waited, outputs));
         }
         let resource = &mut self.resources[i];
 
@@ -54,7 +56,7 @@ impl GroupState {
             OpOutcome::NotRunning if has_waited && is_running => {
                 let reason = "another program has left it stopped".to_owned();
                 resource.set(ResourcePhase::Failed, Some(reason.clone()));
-                resource.verdict = FailureResponse::Recover;
+                resource.response = FailureResponse::Recover;
                 let (group, resource, agent) = self.event_subject(i);
                 outputs.event(EventData::TakenAway { group, resource, agent, reason });
                 return true;

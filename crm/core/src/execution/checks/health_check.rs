@@ -18,7 +18,7 @@ use crate::execution::ExecuteOutput;
 use crate::execution::Want;
 use crate::execution::group::GroupState;
 use crate::execution::outputs::Outputs;
-use crate::execution::resource::{FailureResponse, ResourceState, cut};
+use crate::execution::resource::{FailureResponse, ResourceState, truncate_line};
 use crate::model::{Check, OnFail};
 use crate::types::hashing::hash_by;
 use crate::types::time::{Span, Time};
@@ -53,7 +53,7 @@ pub(crate) struct HealthCheck {
     /// Another program has restarted it or an earlier resource. It has until then to pass again.
     grace_until: Option<Time>,
     /// The resource counts as failed because of this check, and not because of its agent.
-    pub(crate) has_failed_it: bool,
+    pub(crate) caused_failure: bool,
     /// An edit has changed it while the resource ran, and it has not passed since. So it is more
     /// likely wrong than the resource.
     pub(crate) is_unproven: bool,
@@ -61,7 +61,7 @@ pub(crate) struct HealthCheck {
     tolerated: Option<(Time, Alternative)>,
 }
 
-hash_by!(HealthCheck: health wavering first_pass_by releases_addresses grace_until has_failed_it
+hash_by!(HealthCheck: health wavering first_pass_by releases_addresses grace_until caused_failure
     tolerated is_unproven silent_since;
     without running);
 
@@ -90,7 +90,7 @@ impl ResourceState {
 
     /// Discards the probes so far, and gives the server as long to come up as after a start. A
     /// series of quick restarts must not put the verdict off for ever, so only a wait `extends` that time.
-    pub(crate) fn check_anew(&mut self, now: Time, extends: bool, outputs: &mut Outputs) {
+    pub(crate) fn restart_health_check(&mut self, now: Time, extends: bool, outputs: &mut Outputs) {
         if self.phase == ResourcePhase::Running && self.spec.check.is_some() {
             self.check.stop(outputs);
             self.check.grace_until.take_if(|_| extends);
@@ -107,7 +107,7 @@ impl ResourceState {
     }
 
     pub(crate) fn is_tolerated(&self) -> bool {
-        self.phase == ResourcePhase::Failed && self.verdict == FailureResponse::Tolerate
+        self.phase == ResourcePhase::Failed && self.response == FailureResponse::Tolerate
     }
 
     /// Has a tolerated failure judged again if a restart or a move may help now. It needs no
@@ -122,7 +122,7 @@ impl ResourceState {
         if (before, alternative) == (Alternative::NotNow, Alternative::Available)
             || (self.check.is_silent() && now.since(since) >= RESTART_SILENT_AFTER)
         {
-            self.verdict = FailureResponse::Open;
+            self.response = FailureResponse::Undecided;
         }
     }
 
@@ -146,7 +146,7 @@ impl ResourceState {
     fn check_remark(&self) -> Option<String> {
         let (_, check) = self.check.running.as_ref()?;
         let (id, probe, health) = (&self.spec.id, &check.probe, &self.check.health);
-        Some(cut(&match health {
+        Some(truncate_line(&match health {
             Health::Passing => return None,
             _ if self.awaits_check() => {
                 format!("{id} has started, and its check ({probe}) still {health}")
@@ -164,8 +164,9 @@ impl GroupState {
         let resource = &self.resources[i];
         let stays = resource.phase == ResourcePhase::Running
             || (resource.phase == ResourcePhase::Failed
-                && resource.verdict != FailureResponse::Recover);
-        let goes_down = self.goal() == Want::Stop || self.floor().is_some_and(|floor| floor <= i);
+                && resource.response != FailureResponse::Recover);
+        let goes_down =
+            self.goal() == Want::Stop || self.restarts_from().is_some_and(|from| from <= i);
         let waits_for_other = self.resources[..i].iter().any(ResourceState::is_stalled)
             || resource.has_stalled_disk();
         stays
@@ -180,7 +181,7 @@ impl GroupState {
         for i in 0..self.resources.len() {
             if self.resources[i].spec.check.is_some() || self.resources[i].check.is_in_use() {
                 self.run_check(now, i, maintenance, outputs);
-                self.judge_check(now, i, maintenance, outputs);
+                self.apply_check_result(now, i, maintenance, outputs);
             }
         }
     }
@@ -210,7 +211,13 @@ impl GroupState {
         outputs.queue.push_back(ExecuteOutput::StartCheck(Box::new(order)));
     }
 
-    fn judge_check(&mut self, now: Time, i: usize, maintenance: bool, outputs: &mut Outputs) {
+    fn apply_check_result(
+        &mut self,
+        now: Time,
+        i: usize,
+        maintenance: bool,
+        outputs: &mut Outputs,
+    ) {
         let may_act = self.goal() == Want::Run && !maintenance;
         let may_be_busy = self.resources[..=i].iter().any(ResourceState::may_be_busy);
         let may_release = self.may_release_addresses(i);
@@ -228,7 +235,7 @@ impl GroupState {
             return;
         }
         let (id, probe, limit) = (resource.spec.id.clone(), &check.probe, resource.spec.timeouts);
-        let reason = cut(&match was_starting {
+        let reason = truncate_line(&match was_starting {
             true => format!(
                 "the check of {id} ({probe}) did not pass within {} of the start: {failure}",
                 limit.start
@@ -237,14 +244,14 @@ impl GroupState {
         });
         resource.set(ResourcePhase::Failed, Some(reason.clone()));
         let moves = matches!(resource.spec.on_fail, OnFail::Restart | OnFail::Move);
-        resource.check.has_failed_it = true;
+        resource.check.caused_failure = true;
         if moves && resource.check.is_unproven {
-            resource.verdict = FailureResponse::Tolerate;
+            resource.response = FailureResponse::Tolerate;
         } else if was_starting && moves && self.alternative != Alternative::Available {
-            resource.verdict = FailureResponse::Tolerate;
+            resource.response = FailureResponse::Tolerate;
             resource.check.tolerated = Some((now, self.alternative));
         } else if was_starting && moves && may_act {
-            resource.verdict = FailureResponse::Recover;
+            resource.response = FailureResponse::Recover;
             return self.give_up(now, i, FailureKind::Start, reason, outputs);
         }
         outputs.event(EventData::ResourceFailed { group: self.id.clone(), resource: id, reason });
@@ -299,7 +306,10 @@ impl GroupState {
             };
             match (&resource.check.health, health) {
                 (_, Health::Unknown { reason }) => {
-                    outputs.event(EventData::CheckUnknown { check: name(), reason: cut(reason) });
+                    outputs.event(EventData::CheckUnknown {
+                        check: name(),
+                        reason: truncate_line(reason),
+                    });
                 }
                 (Health::Unknown { .. }, Health::Passing) => {
                     outputs.event(EventData::CheckPassed { check: name() });
@@ -311,7 +321,7 @@ impl GroupState {
             }
             if health.is_passing() && resource.phase == ResourcePhase::Failed {
                 // Its agent must agree that it has recovered.
-                resource.hint(now);
+                resource.note_event(now);
             }
             resource.check.is_unproven &= !health.is_passing();
             resource.check.health = health.clone();
@@ -347,7 +357,7 @@ impl HealthCheck {
 
     pub(crate) fn stop(&mut self, outputs: &mut Outputs) {
         (self.health, self.wavering, self.silent_since) = (Health::Pending, false, None);
-        (self.has_failed_it, self.tolerated) = (false, None);
+        (self.caused_failure, self.tolerated) = (false, None);
         if let Some((run, _)) = self.running.take() {
             outputs.queue.push_back(ExecuteOutput::StopCheck { run });
         }

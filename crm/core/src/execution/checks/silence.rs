@@ -8,7 +8,7 @@ use crate::data::silence::Silence;
 use crate::data::status::ResourcePhase;
 use crate::execution::Want;
 use crate::execution::group::GroupState;
-use crate::execution::resource::{Open, ResourceState, cut};
+use crate::execution::resource::{OpenCall, ResourceState, truncate_line};
 use crate::model::OnFail;
 use crate::types::time::{Span, Time};
 
@@ -33,13 +33,13 @@ impl GroupState {
         &mut self,
         now: Time,
         i: usize,
-        open: &Open,
+        open: &OpenCall,
         result: &OpResult,
     ) -> bool {
         let resource = &self.resources[i];
         let may_run = match resource.phase {
             ResourcePhase::Running => true,
-            ResourcePhase::Unknown => !self.is_untouched(resource),
+            ResourcePhase::Unknown => !self.never_ran(resource),
             _ => false,
         };
         let may_wait = may_run
@@ -58,7 +58,8 @@ impl GroupState {
         }
         let (id, limit) = (&resource.spec.id, silence.limit);
         let why = result.reason.as_deref().unwrap_or("its status check timed out");
-        resource.reason = Some(cut(&format!("{id} is silent, and gets {limit} to recover: {why}")));
+        resource.reason =
+            Some(truncate_line(&format!("{id} is silent, and gets {limit} to recover: {why}")));
         resource.silence = Some(silence);
         resource.next_check = now.max(open.since + ASK_EVERY);
 
@@ -98,8 +99,9 @@ impl ResourceState {
 
     /// Whether an event, such as the exit of the server, waits behind a check that probably hangs.
     pub(crate) fn has_outdated_check(&self, now: Time) -> bool {
-        let is_outdated =
-            |it: &Open| it.action == Action::Status && it.hinted && !it.cancelled && !it.validates;
+        let is_outdated = |it: &OpenCall| {
+            it.action == Action::Status && it.needs_another_check && !it.cancelled && !it.validates
+        };
         self.counted_silence().is_some_and(|it| !it.is_too_long(now))
             && self.open.as_ref().is_some_and(is_outdated)
     }

@@ -11,13 +11,13 @@ use crate::types::time::{Span, Time};
 /// No polling faster than this, whatever the configuration says.
 const INTERVAL_MIN: Span = Span::millis(100);
 /// The number of intervals between two polls of a resource whose watches report every change.
-pub(crate) const RARELY: u64 = 6;
-/// Checks after events that changed nothing back off up to `HINT_GAP_MAX`, so that an agent whose
+pub(crate) const WATCHED_INTERVALS: u64 = 6;
+/// Checks after events that changed nothing back off up to `EVENT_GAP_MAX`, so that an agent whose
 /// `status` causes the event that it watches cannot spin (I10).
-const HINT_GAP_FIRST: Span = Span::millis(10);
-const HINT_GAP_MAX: Span = Span::secs(1);
+const EVENT_GAP_FIRST: Span = Span::millis(10);
+const EVENT_GAP_MAX: Span = Span::secs(1);
 /// After this long without an event the next one is followed up at once again.
-const HINT_QUIET: Span = Span::secs(2);
+const EVENT_GAP_RESET_AFTER: Span = Span::secs(2);
 
 /// An event during a start is usually caused by that start. Its check waits this long, to leave the
 /// processors to the next resource that starts.
@@ -41,7 +41,7 @@ impl GroupState {
             }
             ResourcePhase::Failed => {
                 let recovering =
-                    resource.verdict == FailureResponse::Recover && self.goal() == Want::Run;
+                    resource.response == FailureResponse::Recover && self.goal() == Want::Run;
                 !(working && (recovering || self.goal() == Want::Stop))
             }
             // The resources of a departing group may belong to another group by now, so they are
@@ -61,7 +61,7 @@ impl GroupState {
     /// A restart goes on when all its checks have ended. If two resources began new ones in turn,
     /// that would never happen.
     fn is_about_to_restart(&self, i: usize) -> bool {
-        self.floor().is_some_and(|floor| i >= floor && self.all_stopped_from(floor))
+        self.restarts_from().is_some_and(|from| i >= from && self.all_stopped_from(from))
     }
 
     /// Checks whether a group that belongs elsewhere was started here, as during a maintenance.
@@ -81,7 +81,7 @@ impl GroupState {
 
     /// Whether that check is under way. Nothing is stopped before its end, so the order holds (I2).
     pub(crate) fn is_rechecking(&self) -> bool {
-        let is_idle = self.want == Want::Stop && !self.retiring && self.floor().is_none();
+        let is_idle = self.want == Want::Stop && !self.retiring && self.restarts_from().is_none();
         is_idle && self.resources.iter().any(|resource| resource.recheck)
     }
 }
@@ -94,9 +94,9 @@ impl ResourceState {
     /// A running resource was found healthy again. If its watches report every failure, the next
     /// poll is only a safety net.
     pub(crate) fn skip_polling_if_watched(&mut self, now: Time) {
-        let watched = self.attributes.get(WATCHED).is_some_and(|said| said == "yes");
+        let watched = self.attributes.get(WATCHED).is_some_and(|value| value == "yes");
         if watched && self.spec.may_rest {
-            self.next_check = now + self.interval() * RARELY;
+            self.next_check = now + self.interval() * WATCHED_INTERVALS;
         }
     }
 
@@ -132,12 +132,12 @@ impl ResourceState {
 
     /// Something about this resource changed while its start was under way, which has succeeded
     /// since.
-    pub(crate) fn hint_of_start(&mut self, now: Time) {
+    pub(crate) fn note_event_during_start(&mut self, now: Time) {
         self.next_check = self.next_check.min(now + START_SETTLES);
     }
 
     /// Something about this resource has changed, so check it at once.
-    pub(crate) fn hint(&mut self, now: Time) {
+    pub(crate) fn note_event(&mut self, now: Time) {
         if self.doubts == 0 {
             // A check that is still open may have been hanging.
             self.failure_time.changed(self.open.as_ref().map_or(now, |open| open.since));
@@ -148,19 +148,19 @@ impl ResourceState {
     /// Checks at once, or when the open call has ended. After false alarms, it waits a little.
     pub(crate) fn check_soon(&mut self, now: Time) {
         if let Some(open) = &mut self.open {
-            open.hinted = true;
+            open.needs_another_check = true;
             return;
         }
 
-        let looked = self.looked.unwrap_or_default();
-        if now.since(looked) >= HINT_QUIET {
+        let last_status_at = self.last_status_at.unwrap_or_default();
+        if now.since(last_status_at) >= EVENT_GAP_RESET_AFTER {
             self.false_alarms = 0;
         }
         let gap = match self.false_alarms {
             0 => Span::ZERO,
-            alarms => Span(HINT_GAP_FIRST.0 << alarms.min(10)).min(HINT_GAP_MAX),
+            alarms => Span(EVENT_GAP_FIRST.0 << alarms.min(10)).min(EVENT_GAP_MAX),
         };
-        let at = (looked + gap).max(now);
+        let at = (last_status_at + gap).max(now);
         if at < self.next_check {
             self.next_check = at;
             self.false_alarms = self.false_alarms.saturating_add(1);

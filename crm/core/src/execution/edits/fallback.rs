@@ -79,7 +79,7 @@ impl GroupState {
             |old: &Resource| new.iter().find(|it| it.is_same_thing(old)).unwrap_or(old).clone();
         let resources = Vec::from_iter(earlier.resources.iter().map(complete));
         self.edit.begin(from, self.resources.len(), &resources);
-        self.land(now, outputs);
+        self.finish_restart(now, outputs);
 
         self.replace_from(from, &new);
         self.edit.decide(Clearance::Awaited);

@@ -19,7 +19,7 @@ use crate::types::time::Time;
 use std::sync::Arc;
 
 impl GroupState {
-    /// Takes a new definition, now as far as possible, the rest when it may (see [`Self::land`]).
+    /// Takes a new definition, now as far as possible, the rest when it may (see [`Self::finish_restart`]).
     pub(crate) fn define(&mut self, now: Time, group: &Group, outputs: &mut Outputs) {
         let is_changed = !self.definition().eq(&group.resources);
         if is_changed {
@@ -116,7 +116,7 @@ impl GroupState {
     }
 
     /// Installs the new definition, once everything that had to stop has stopped.
-    pub(crate) fn land(&mut self, now: Time, outputs: &mut Outputs) {
+    pub(crate) fn finish_restart(&mut self, now: Time, outputs: &mut Outputs) {
         self.restarts.finish();
         if self.edit.clearance() == Some(Clearance::Withdrawing) {
             return self.end_withdrawal(outputs);
@@ -141,7 +141,7 @@ impl GroupState {
         for gone in &old {
             outputs.unwatch(&self.id, &gone.spec.id);
         }
-        self.doubt(now, incoming.from, &old, outputs);
+        self.recheck_kept(now, incoming.from, &old, outputs);
     }
 
     /// I2: a stopped resource may be the same thing as a kept one, under another definition or
@@ -149,7 +149,13 @@ impl GroupState {
     /// kept resource before it starts anything on it. Finding it stopped is no failure if the
     /// definitions show that it was stopped this way. A `status` call that is already open does not
     /// count.
-    fn doubt(&mut self, now: Time, kept: usize, gone: &[ResourceState], outputs: &mut Outputs) {
+    fn recheck_kept(
+        &mut self,
+        now: Time,
+        kept: usize,
+        gone: &[ResourceState],
+        outputs: &mut Outputs,
+    ) {
         for resource in self.resources.iter_mut().take(kept) {
             if let Some(open) = resource.open.as_mut().filter(|open| open.action == Action::Status)
                 && !std::mem::replace(&mut open.cancelled, true)
@@ -159,7 +165,7 @@ impl GroupState {
             let own = &resource.spec;
             let stopped_with_it =
                 gone.iter().any(|gone| gone.spec.id == own.id || gone.spec.clashes_with(own));
-            let undecided = resource.verdict == FailureResponse::Open;
+            let undecided = resource.response == FailureResponse::Undecided;
             match resource.phase {
                 ResourcePhase::Running if !stopped_with_it => resource.unsure = true,
                 ResourcePhase::Running | ResourcePhase::Unknown => {

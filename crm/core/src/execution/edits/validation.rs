@@ -14,7 +14,7 @@ use crate::data::status::event::EventData;
 use crate::execution::Want;
 use crate::execution::group::GroupState;
 use crate::execution::outputs::Outputs;
-use crate::execution::resource::{Open, ResourceState, cut};
+use crate::execution::resource::{OpenCall, ResourceState, truncate_line};
 use crate::model::{Cluster, Resource};
 use crate::types::id::{GroupId, OpId, Stamp};
 use crate::types::time::{Span, Time};
@@ -214,7 +214,7 @@ impl GroupState {
     pub(crate) fn validation_ended(
         &mut self,
         now: Time,
-        (i, open): (usize, &Open),
+        (i, open): (usize, &OpenCall),
         result: &OpResult,
         outputs: &mut Outputs,
     ) {
@@ -231,7 +231,7 @@ impl GroupState {
 
         let named = result.attributes.get(INVALID).map(|name| name.as_str().into());
         let resource = named.unwrap_or_else(|| self.resources[i].spec.id.clone());
-        let reason = cut(result.reason.as_deref().unwrap_or("its checks gave no result"));
+        let reason = truncate_line(result.reason.as_deref().unwrap_or("its checks gave no result"));
         if matches!(validation.restart(), Some(Restart::Edit | Restart::Rollout)) {
             validation.repeat_at = Some(now + REPEAT_AFTER);
         }

@@ -177,7 +177,7 @@ impl Executor {
     /// nothing runs.
     pub(crate) fn recall_failed_stop(&mut self, id: &GroupId) {
         if let Some(group) = self.groups.get_mut(id) {
-            group.resources.iter_mut().for_each(|resource| resource.touched = true);
+            group.resources.iter_mut().for_each(|resource| resource.may_have_run = true);
         }
     }
 
@@ -223,7 +223,7 @@ impl Executor {
             }
             ExecuteInput::Changed { group, resource, what: _ } => {
                 if let Some(changed) = self.resource_mut(&group, &resource) {
-                    changed.hint(now);
+                    changed.note_event(now);
                 }
             }
             ExecuteInput::Observed { group, resource, began, works } => {
@@ -306,7 +306,7 @@ impl Executor {
             group.move_step_ended(now, op, result, &mut self.outputs);
             for i in 0..group.resources.len() {
                 if let Some(open) = group.resources[i].open.take_if(|open| open.op == op) {
-                    group.ended(now, i, open, result, &mut self.outputs);
+                    group.call_ended(now, i, open, result, &mut self.outputs);
                     return;
                 }
             }

@@ -55,7 +55,7 @@ impl Executor {
         let mut waiting = Vec::new();
         for old in outgoing.flat_map(|it| &it.resources) {
             let same = services().filter(|it| {
-                it.resources.iter().any(|new| new.spec.agent == old.spec.agent && !new.touched)
+                it.resources.iter().any(|new| new.spec.agent == old.spec.agent && !new.may_have_run)
             });
             waiting.extend(same.map(|it| &it.id));
         }
@@ -151,6 +151,6 @@ impl Executor {
     }
 
     pub(crate) fn data_history(&self, group: &GroupId) -> DataHistory {
-        self.groups.get(group).map(|it| it.word.history).unwrap_or_default()
+        self.groups.get(group).map(|it| it.data_facts.history).unwrap_or_default()
     }
 }

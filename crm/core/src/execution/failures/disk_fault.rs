@@ -15,7 +15,7 @@ pub(crate) enum DiskSuspicion {
     #[default]
     None,
     /// The first check that ends at this time or later will tell.
-    Open(Time),
+    Checking(Time),
     Confirmed,
     Cleared,
 }
@@ -28,7 +28,10 @@ impl ResourceState {
     /// Whether the later resources are left as they are, even if they have failed.
     pub(crate) fn excuses_later_ones(&self) -> bool {
         self.external_fault().is_some()
-            || matches!(self.outside.disk, DiskSuspicion::Open(_) | DiskSuspicion::Confirmed)
+            || matches!(
+                self.external_faults.disk,
+                DiskSuspicion::Checking(_) | DiskSuspicion::Confirmed
+            )
     }
 }
 
@@ -40,16 +43,16 @@ impl GroupState {
     pub(crate) fn review_disks(&mut self, now: Time) {
         let mut rest = self.resources.as_mut_slice();
         while let Some((disk, later)) = rest.split_first_mut() {
-            disk.outside.disk = match disk.outside.disk {
+            disk.external_faults.disk = match disk.external_faults.disk {
                 _ if disk.phase != ResourcePhase::Running => DiskSuspicion::None,
-                _ if !later.iter().any(ResourceState::is_unjudged) => DiskSuspicion::None,
+                _ if !later.iter().any(ResourceState::has_unhandled_failure) => DiskSuspicion::None,
                 _ if disk.has_stalled_disk() => DiskSuspicion::Confirmed,
                 _ if disk.reads_disk() && disk.external_fault().is_some() => {
                     DiskSuspicion::Confirmed
                 }
                 // The disk is back, so the servers may work again without a restart.
                 DiskSuspicion::Confirmed => {
-                    let failed = later.iter_mut().filter(|it| it.is_unjudged());
+                    let failed = later.iter_mut().filter(|it| it.has_unhandled_failure());
                     for server in failed.filter(|it| !it.is_held_down_by_check()) {
                         server.set(ResourcePhase::Unknown, None);
                         server.next_check = now;
@@ -59,9 +62,11 @@ impl GroupState {
                 _ if !disk.reads_disk() => DiskSuspicion::None,
                 DiskSuspicion::None => {
                     disk.next_check = now;
-                    DiskSuspicion::Open(now)
+                    DiskSuspicion::Checking(now)
                 }
-                DiskSuspicion::Open(since) if disk.looked >= Some(since) => DiskSuspicion::Cleared,
+                DiskSuspicion::Checking(since) if disk.last_status_at >= Some(since) => {
+                    DiskSuspicion::Cleared
+                }
                 unchanged => unchanged,
             };
             rest = later;

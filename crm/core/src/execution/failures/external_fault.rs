@@ -1,7 +1,7 @@
 //! External causes of failure, such as a cable without carrier, a remote server that is down, or an
 //! address that another host took.
 //!
-//! An agent reports such a cause with `attribute outside TEXT` beside its exit code. The executor
+//! An agent reports such a cause with `attribute external_faults TEXT` beside its exit code. The executor
 //! then counts no failure and does not give up the group. It leaves running resources alone. It
 //! retries a resource that cannot start, with short pauses at first.
 
@@ -11,10 +11,10 @@ use crate::data::packet::GroupPhase;
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
 use crate::execution::Want;
-use crate::execution::checks::status_schedule::RARELY;
+use crate::execution::checks::status_schedule::WATCHED_INTERVALS;
 use crate::execution::group::GroupState;
 use crate::execution::outputs::Outputs;
-use crate::execution::resource::{FailureResponse, ResourceState, cut};
+use crate::execution::resource::{FailureResponse, ResourceState, truncate_line};
 use crate::model::OnFail;
 use crate::types::time::{Span, Time};
 
@@ -67,7 +67,7 @@ pub(crate) fn cause(resource: &ResourceState, result: &OpResult) -> Option<Strin
     let said = result.attributes.get(OUTSIDE).filter(|_| judged && moves)?.trim();
     let words = [Some(said), result.reason.as_deref()].into_iter().flatten();
     let text = words.map(str::trim).find(|text| !text.is_empty());
-    Some(cut(text.unwrap_or("its agent does not say why")))
+    Some(truncate_line(text.unwrap_or("its agent does not say why")))
 }
 
 /// Whether the agent says that the resource could not run here now.
@@ -78,32 +78,36 @@ pub(crate) fn is_ineligible(result: &OpResult) -> bool {
 impl ResourceState {
     /// Why it cannot work here now.
     pub(crate) fn external_fault(&self) -> Option<&str> {
-        self.outside.fault.as_ref().map(|fault| fault.why.as_str())
+        self.external_faults.fault.as_ref().map(|fault| fault.why.as_str())
     }
 
     /// Whether it is an address whose agent says that it cannot work on this node.
     pub(crate) fn is_unusable_address(&self) -> bool {
         let is_refused = self.eligible.as_ref().is_some_and(|it| it.eligible == Some(false));
-        let has_fault = self.outside.fault.as_ref().is_some_and(|fault| fault.seen);
+        let has_fault = self.external_faults.fault.as_ref().is_some_and(|fault| fault.seen);
         self.spec.is_like_an_address() && (is_refused || has_fault)
     }
 
     /// Counts one more report of an external fault. Returns when to check or to retry.
     pub(crate) fn pause(&mut self, now: Time) -> Time {
-        let outside = &mut self.outside;
-        if outside.last.is_none_or(|last| now.since(last) >= FORGOTTEN_AFTER) {
-            outside.words = 0;
+        let external_faults = &mut self.external_faults;
+        if external_faults.last.is_none_or(|last| now.since(last) >= FORGOTTEN_AFTER) {
+            external_faults.words = 0;
         }
-        outside.last = Some(now);
-        outside.words = outside.words.saturating_add(1);
-        now + PAUSE_FIRST.doubled(outside.words - 1, PAUSE_MAX)
+        external_faults.last = Some(now);
+        external_faults.words = external_faults.words.saturating_add(1);
+        now + PAUSE_FIRST.doubled(external_faults.words - 1, PAUSE_MAX)
     }
 
     /// The same for a cause that `status` sees, in a group that waits for it.
     fn pause_while_waiting(&mut self, now: Time) -> Time {
         let usual = self.pause(now);
         let is_watched = self.attributes.get(WATCHED).is_some_and(|said| said == "yes");
-        if is_watched || self.outside.words > QUICK_CHECKS { usual } else { now + PAUSE_FIRST }
+        if is_watched || self.external_faults.words > QUICK_CHECKS {
+            usual
+        } else {
+            now + PAUSE_FIRST
+        }
     }
 
     /// Whether a resource that was taken away is simply put back. That fits an address: it has no
@@ -112,7 +116,7 @@ impl ResourceState {
         if !self.spec.is_like_an_address() {
             return false;
         }
-        let (since, count) = &mut self.outside.put_back;
+        let (since, count) = &mut self.external_faults.put_back;
         if now.since(*since) >= FORGOTTEN_AFTER {
             (*since, *count) = (now, 0);
         }
@@ -122,7 +126,7 @@ impl ResourceState {
 
     /// Decides after a status check whether the fault is over.
     pub(crate) fn assess_external_fault(&mut self, now: Time, result: &OpResult, goal: Want) {
-        let fault = self.outside.fault.take();
+        let fault = self.external_faults.fault.take();
         if self.phase != ResourcePhase::Stopped {
             return;
         }
@@ -131,7 +135,8 @@ impl ResourceState {
             // events announce a change.
             if self.spec.is_like_an_address() {
                 let could = self.eligible.as_ref().and_then(|word| word.eligible) != Some(false);
-                self.next_check = now + if could { self.interval() * RARELY } else { PAUSE_MAX };
+                self.next_check =
+                    now + if could { self.interval() * WATCHED_INTERVALS } else { PAUSE_MAX };
             }
             return;
         };
@@ -150,7 +155,7 @@ impl ResourceState {
             return;
         }
         self.next_check = fault.again_at;
-        self.outside.fault = Some(fault);
+        self.external_faults.fault = Some(fault);
     }
 }
 
@@ -185,7 +190,7 @@ impl GroupState {
             }
             (OpOutcome::NotRunning, ResourcePhase::Running) if goal == Want::Run => {
                 resource.set(ResourcePhase::Failed, None);
-                resource.verdict = FailureResponse::Recover;
+                resource.response = FailureResponse::Recover;
                 self.taken_away(now, i, why, outputs);
             }
             // It is still there, and may work again at any moment.
@@ -209,13 +214,13 @@ impl GroupState {
     ) {
         let resource = &mut self.resources[i];
         let again_at = if seen { resource.pause_while_waiting(now) } else { resource.pause(now) };
-        if resource.outside.fault.is_none() {
+        if resource.external_faults.fault.is_none() {
             resource.false_alarms = 0;
         }
         resource.doubts = 0;
         resource.reason = Some(why.clone());
         resource.next_check = again_at;
-        resource.outside.fault = Some(ExternalFault { why, seen, again_at });
+        resource.external_faults.fault = Some(ExternalFault { why, seen, again_at });
         self.report_cause(i, false, outputs);
     }
 
@@ -227,10 +232,10 @@ impl GroupState {
         resource.reason = Some(why.clone());
         resource.next_check = again_at;
         let could = resource.eligible.as_ref().and_then(|word| word.eligible) != Some(false);
-        resource.outside.in_place = could && resource.is_put_back(now);
+        resource.external_faults.in_place = could && resource.is_put_back(now);
         resource.false_alarms = 0;
-        let often = resource.outside.words > 1 && !resource.outside.in_place;
-        resource.outside.fault =
+        let often = resource.external_faults.words > 1 && !resource.external_faults.in_place;
+        resource.external_faults.fault =
             often.then(|| ExternalFault { why: why.clone(), seen: false, again_at });
         self.report_cause(i, true, outputs);
     }
@@ -239,12 +244,12 @@ impl GroupState {
     fn report_cause(&mut self, i: usize, taken_away: bool, outputs: &mut Outputs) {
         let resource = &mut self.resources[i];
         let why = resource.reason.clone().unwrap_or_default();
-        let is_known =
-            resource.outside.words > 1 && resource.outside.last_reported.as_ref() == Some(&why);
+        let is_known = resource.external_faults.words > 1
+            && resource.external_faults.last_reported.as_ref() == Some(&why);
         if is_known && self.announced != GroupPhase::Running {
             return;
         }
-        resource.outside.last_reported = Some(why.clone());
+        resource.external_faults.last_reported = Some(why.clone());
         let (group, resource, agent) = self.event_subject(i);
         outputs.event(match taken_away {
             true => EventData::TakenAway { group, resource, agent, reason: why },

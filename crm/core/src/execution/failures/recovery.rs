@@ -8,7 +8,7 @@ use crate::data::status::event::{Event, EventData, RestartCount};
 use crate::execution::edits::progress::Clearance;
 use crate::execution::group::GroupState;
 use crate::execution::outputs::Outputs;
-use crate::execution::resource::{FailureResponse, ResourceState, cut};
+use crate::execution::resource::{FailureResponse, ResourceState, truncate_line};
 use crate::execution::{Alternative, Want};
 use crate::model::{AgentClass, OnFail, Resource};
 use crate::types::time::{Span, Time};
@@ -22,11 +22,11 @@ impl GroupState {
         let goal = self.goal();
         let resource = &mut self.resources[i];
         let reason = describe(resource, Action::Status, result);
-        resource.check.has_failed_it = false;
+        resource.check.caused_failure = false;
         resource.set(ResourcePhase::Failed, Some(reason.clone()));
         if goal == Want::Stop {
             // It is to be stopped anyway.
-            resource.verdict = FailureResponse::Recover;
+            resource.response = FailureResponse::Recover;
             return;
         }
         if self.maintenance && result.outcome == OpOutcome::NotRunning {
@@ -51,13 +51,13 @@ impl GroupState {
     }
 
     /// Decides how to handle a failed resource of a group that is wanted here.
-    pub(crate) fn judge(&mut self, now: Time, i: usize, outputs: &mut Outputs) {
-        if self.is_untouched(&self.resources[i]) {
+    pub(crate) fn handle_failure(&mut self, now: Time, i: usize, outputs: &mut Outputs) {
+        if self.never_ran(&self.resources[i]) {
             // Nothing has failed here yet. A stop is harmless where nothing runs, and settles the
             // state that `status` left unknown.
             let resource = &mut self.resources[i];
             resource.set(ResourcePhase::Failed, resource.reason.clone());
-            resource.verdict = FailureResponse::Recover;
+            resource.response = FailureResponse::Recover;
             return;
         }
         self.crashes = self.crashes.saturating_add(1);
@@ -77,12 +77,12 @@ impl GroupState {
         // With nowhere to go, one more restart costs less than a stop. If the check still fails after
         // it, the resource is left running.
         let must_stay = self.alternative != Alternative::Available
-            && std::mem::take(&mut resource.check.has_failed_it);
+            && std::mem::take(&mut resource.check.caused_failure);
         match on_fail {
             OnFail::Restart | OnFail::Move
                 if must_stay || (may_restart && on_fail == OnFail::Restart) =>
             {
-                resource.verdict = FailureResponse::Recover;
+                resource.response = FailureResponse::Recover;
                 resource.restarts = resource.restarts.saturating_add(1);
                 self.restarted.push_back(now);
                 let restart =
@@ -91,7 +91,7 @@ impl GroupState {
                 outputs.event(EventData::ResourceRestarting { group, resource, reason, restart });
             }
             OnFail::Restart if limit.count > 0 => {
-                resource.verdict = FailureResponse::Recover;
+                resource.response = FailureResponse::Recover;
                 let text = format!(
                     "{reason}; {} restarts within {} are used up",
                     limit.count, limit.window
@@ -99,12 +99,12 @@ impl GroupState {
                 self.give_up(now, i, FailureKind::Run, text, outputs);
             }
             OnFail::Restart | OnFail::Move => {
-                resource.verdict = FailureResponse::Recover;
+                resource.response = FailureResponse::Recover;
                 self.give_up(now, i, FailureKind::Run, reason, outputs);
             }
-            OnFail::Ignore => resource.verdict = FailureResponse::Ignore,
+            OnFail::Ignore => resource.response = FailureResponse::Ignore,
             OnFail::Block => {
-                resource.verdict = FailureResponse::Block;
+                resource.response = FailureResponse::Block;
                 // Put it in the record, so that `crm clear` has something to clear.
                 outputs.failure(&self.id, &id, FailureKind::Block, &reason);
                 outputs.event(EventData::GroupBlocked {
@@ -186,16 +186,16 @@ impl GroupState {
 impl ResourceState {
     fn clear(&mut self, now: Time) {
         self.restarts = 0;
-        self.outside = Default::default();
+        self.external_faults = Default::default();
         match self.phase {
             ResourcePhase::StopFailed => {
                 self.phase = ResourcePhase::Failed;
-                self.verdict = FailureResponse::Recover;
+                self.response = FailureResponse::Recover;
             }
             // Failures also expire by themselves, which must not interrupt it.
             ResourcePhase::Failed if self.is_tolerated() => {}
             // It was blocked or ignored so far, and the operator wants it retried.
-            ResourcePhase::Failed => self.verdict = FailureResponse::Recover,
+            ResourcePhase::Failed => self.response = FailureResponse::Recover,
             ResourcePhase::Unknown => self.next_check = now,
             _ => {}
         }
@@ -247,8 +247,8 @@ pub(crate) fn describe(resource: &ResourceState, asked: Action, result: &OpResul
 }
 
 fn with_agent_reason(text: String, result: &OpResult) -> String {
-    match result.reason.as_deref().map(str::trim).filter(|words| !words.is_empty()) {
-        Some(words) => cut(&format!("{text}: {words}")),
+    match result.reason.as_deref().map(str::trim).filter(|reason| !reason.is_empty()) {
+        Some(reason) => truncate_line(&format!("{text}: {reason}")),
         None => text,
     }
 }

@@ -10,7 +10,7 @@ use crate::execution::edits::progress::Clearance;
 use crate::execution::edits::validation::{EditRules, Restart};
 use crate::execution::group::GroupState;
 use crate::execution::outputs::Outputs;
-use crate::execution::resource::Open;
+use crate::execution::resource::OpenCall;
 use crate::execution::{ExecuteOutput, Want};
 use crate::types::id::GroupId;
 use crate::types::time::Time;
@@ -37,7 +37,7 @@ impl GroupState {
             self.review_fallback(now, outputs);
             let may_start = !self.awaits_other_stops && !self.awaits_fallback();
             let step = next_step::act(self).filter(|step| may_start || !step.is_for_start());
-            let allowed = self.allowed(now, step);
+            let allowed = self.filter_by_order(now, step);
             let allowed = allowed.filter(|step| !self.drains_before(now, *step, rules, outputs));
             let Some(step) = allowed.or_else(|| next_step::check(self, now)) else { break };
             self.take_step(now, step, outputs);
@@ -48,7 +48,7 @@ impl GroupState {
         self.review_validation(now, counters, rules);
         self.review_planned_stop(now, rules, outputs);
         self.begin_validation(now, rules, outputs);
-        self.looked |= self.resources.iter().all(|it| it.phase != ResourcePhase::Unknown);
+        self.all_checked |= self.resources.iter().all(|it| it.phase != ResourcePhase::Unknown);
         for event in self.overdue(now) {
             outputs.event(event);
         }
@@ -109,8 +109,8 @@ impl GroupState {
                     outputs.queue.push_back(ExecuteOutput::Cancel { op: open.op });
                 }
             }
-            Step::Judge(i) => self.judge(now, i, outputs),
-            Step::Landed => self.land(now, outputs),
+            Step::HandleFailure(i) => self.handle_failure(now, i, outputs),
+            Step::FinishRestart => self.finish_restart(now, outputs),
         }
     }
 
@@ -137,8 +137,8 @@ impl GroupState {
         let own = silence.map_or(usual, |it| it.next_timeout(now, usual));
         let timeout = checks.fold(own, |sum, it| sum + it);
         let probe = resource.is_probed_by(action);
-        resource.touched |= action == Action::Start || action == Action::Promote;
-        resource.open = Some(Open {
+        resource.may_have_run |= action == Action::Start || action == Action::Promote;
+        resource.open = Some(OpenCall {
             op,
             action,
             since: now,
@@ -146,7 +146,7 @@ impl GroupState {
             repeats: action == Action::Start && resource.phase == ResourcePhase::Running,
             cancelled: false,
             validates: !validates.is_empty(),
-            hinted: false,
+            needs_another_check: false,
             overdue: false,
             answers: self.data_request,
         });
@@ -154,9 +154,9 @@ impl GroupState {
         let resource = spec.id.clone();
         let stage =
             (action == Action::Stop && self.is_stop_planned()).then_some(MoveStage::Stopping);
-        let word = DataFacts { stage, ..self.word.clone() };
+        let facts = DataFacts { stage, ..self.data_facts.clone() };
         let operation =
-            Operation { op, group, resource, action, timeout, spec, word, probe, validates };
+            Operation { op, group, resource, action, timeout, spec, word: facts, probe, validates };
         outputs.queue.push_back(ExecuteOutput::Run(Box::new(operation)));
     }
 }

@@ -95,19 +95,19 @@ impl Order {
 
 impl GroupState {
     /// The step, if the tied groups allow it now. Begins and ends the wait for the dependents.
-    pub(crate) fn allowed(&mut self, now: Time, step: Option<Step>) -> Option<Step> {
+    pub(crate) fn filter_by_order(&mut self, now: Time, step: Option<Step>) -> Option<Step> {
         let others = &self.order.others;
         let is_delayed = |stops: bool| match stops {
             true => others.delays_stop.is_some(),
             false => others.delays_start.is_some(),
         };
-        let is_whole = self.goal() != Want::Stop
-            && self.floor().is_none()
+        let is_fully_up = self.goal() != Want::Stop
+            && self.restarts_from().is_none()
             && self.resources.iter().all(ResourceState::is_up);
 
         let stops = step.and_then(|step| self.interrupts(step));
         self.order.wait = match self.order.wait {
-            _ if is_whole || self.maintenance => Wait::No,
+            _ if is_fully_up || self.maintenance => Wait::No,
             Wait::Until { stops, .. } if !is_delayed(stops) => Wait::No,
             Wait::Until { end, .. } if end <= now => Wait::Expired,
             Wait::Expired if !is_delayed(true) => Wait::No,
@@ -132,7 +132,7 @@ impl GroupState {
                 !waits && self.order.others.missing_base.is_none()
             }
             Step::Stop(_) | Step::Cancel(_) => !waits,
-            Step::Repeat(_) | Step::Check(_) | Step::Judge(_) | Step::Landed => true,
+            Step::Repeat(_) | Step::Check(_) | Step::HandleFailure(_) | Step::FinishRestart => true,
         })
     }
 
@@ -149,7 +149,7 @@ impl GroupState {
     fn interrupts(&self, step: Step) -> Option<bool> {
         let (i, stops) = match step {
             Step::Stop(i) => (i, true),
-            Step::Start(i) if !self.resources[i].outside.in_place => (i, false),
+            Step::Start(i) if !self.resources[i].external_faults.in_place => (i, false),
             _ => return None,
         };
         self.edit.extended_from().is_none_or(|count| i < count).then_some(stops)

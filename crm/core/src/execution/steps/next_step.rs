@@ -24,9 +24,9 @@ pub(crate) enum Step {
     /// The same, to make way for a start. While that start has to wait, so does this step.
     CancelForStart(usize),
     /// Decide how to handle a failure.
-    Judge(usize),
+    HandleFailure(usize),
     /// Everything that had to go down once is down: take the new definition, count the restart.
-    Landed,
+    FinishRestart,
 }
 
 impl Step {
@@ -44,38 +44,42 @@ pub(crate) fn check(group: &GroupState, now: Time) -> Option<Step> {
 
 /// The next step towards the group's goal, if it needs one now.
 pub(crate) fn act(group: &GroupState) -> Option<Step> {
-    let floor = group.floor();
-    let landed = |floor| group.all_stopped_from(floor) && group.all_idle_from(floor);
-    if floor.is_some_and(landed) {
-        return Some(Step::Landed);
+    let from = group.restarts_from();
+    let is_down_from = |from| group.all_stopped_from(from) && group.all_idle_from(from);
+    if from.is_some_and(is_down_from) {
+        return Some(Step::FinishRestart);
     }
 
     match next_change(&group.orders(), &group.present()) {
         Change::Wait => None,
-        Change::Stop => lower(group, 0).or_else(|| {
+        Change::Stop => stop_highest(group, 0).or_else(|| {
             // A check that ends after another group has started the same thing would find it
             // running here.
-            quiet(group, if group.retiring { 0 } else { floor? })
+            cancel_checks(group, if group.retiring { 0 } else { from? })
         }),
         // Resources that must go down anyway are stopped, not judged. The others are judged
         // afterwards.
-        Change::Restart { from } => lower(group, from).or_else(|| quiet(group, from)),
+        Change::Restart { from } => {
+            stop_highest(group, from).or_else(|| cancel_checks(group, from))
+        }
         change @ (Change::Keep | Change::Start { .. } | Change::Repair { .. }) => {
-            let step = unjudged(group).map(Step::Judge).or_else(|| raise(group, change));
+            let step = first_unhandled_failure(group)
+                .map(Step::HandleFailure)
+                .or_else(|| start_lowest(group, change));
             step.or_else(|| repeat_start::next(group))
         }
     }
 }
 
 /// The first failure that is to be handled.
-fn unjudged(group: &GroupState) -> Option<usize> {
-    let mut judged = group.resources.iter().take_while(|it| !it.excuses_later_ones());
-    judged.position(ResourceState::is_unjudged)
+fn first_unhandled_failure(group: &GroupState) -> Option<usize> {
+    let mut unexcused = group.resources.iter().take_while(|it| !it.excuses_later_ones());
+    unexcused.position(ResourceState::has_unhandled_failure)
 }
 
 /// Starts the lowest resource that does not run, once everything after it is down (I2). A resource
 /// that is put back in place leaves the rest running.
-fn raise(group: &GroupState, change: Change) -> Option<Step> {
+fn start_lowest(group: &GroupState, change: Change) -> Option<Step> {
     let resources = &group.resources;
     // A later resource that has not been checked may be running.
     if resources.iter().any(|resource| resource.phase == ResourcePhase::Unknown) {
@@ -92,21 +96,23 @@ fn raise(group: &GroupState, change: Change) -> Option<Step> {
     if resources[..lowest].iter().any(ResourceState::excuses_later_ones) {
         return None;
     }
-    let in_place = resources[lowest].outside.in_place;
+    let in_place = resources[lowest].external_faults.in_place;
     match resources[lowest].phase {
         _ if matches!(change, Change::Start { .. }) => start(group, lowest),
         ResourcePhase::Failed if in_place => start(group, lowest),
         ResourcePhase::Starting if in_place => None,
-        ResourcePhase::Failed => lower(group, lowest),
-        _ => lower(group, lowest + 1),
+        ResourcePhase::Failed => stop_highest(group, lowest),
+        _ => stop_highest(group, lowest + 1),
     }
 }
 
 /// Starts a resource, unless something prevents that.
 fn start(group: &GroupState, i: usize) -> Option<Step> {
     // I2: an earlier resource whose last check was unclear is checked again first.
-    let doubted = |r: &ResourceState| r.is_doubted() || r.is_changing();
-    if group.resources[i].external_fault().is_some() || group.resources[..i].iter().any(doubted) {
+    let is_unsettled = |r: &ResourceState| r.needs_confirmation() || r.is_changing();
+    if group.resources[i].external_fault().is_some()
+        || group.resources[..i].iter().any(is_unsettled)
+    {
         None
     } else if group.busy(i).is_none() {
         Some(Step::Start(i))
@@ -115,32 +121,34 @@ fn start(group: &GroupState, i: usize) -> Option<Step> {
     }
 }
 
-/// Stops the highest resource that is not proved stopped, down to `floor`.
-fn lower(group: &GroupState, floor: usize) -> Option<Step> {
-    let highest = (floor..group.resources.len()).rev();
+/// Stops the highest resource that is not proved stopped, down to `from`.
+fn stop_highest(group: &GroupState, from: usize) -> Option<Step> {
+    let highest = (from..group.resources.len()).rev();
     let i = highest.into_iter().find(|i| !group.resources[*i].is_stopped())?;
     let resource = &group.resources[i];
     match resource.phase {
-        ResourcePhase::Starting => free(group, i),
+        ResourcePhase::Starting => cancel_open_call(group, i),
         // Check it first. If the agent gives no clear answer, stop it.
-        ResourcePhase::Unknown if resource.doubts < group.doubts_enough(resource) => None,
+        ResourcePhase::Unknown if resource.doubts < group.unclear_answers_before_stop(resource) => {
+            None
+        }
         ResourcePhase::Unknown | ResourcePhase::Running | ResourcePhase::Failed => {
-            if group.busy(i).is_none() { Some(Step::Stop(i)) } else { free(group, i) }
+            if group.busy(i).is_none() { Some(Step::Stop(i)) } else { cancel_open_call(group, i) }
         }
         ResourcePhase::Stopped | ResourcePhase::Stopping | ResourcePhase::StopFailed => None,
     }
 }
 
 /// Cancels the checks of stopped resources that are about to be replaced.
-fn quiet(group: &GroupState, floor: usize) -> Option<Step> {
-    if !group.all_stopped_from(floor) {
+fn cancel_checks(group: &GroupState, from: usize) -> Option<Step> {
+    if !group.all_stopped_from(from) {
         return None;
     }
-    (floor..group.resources.len()).find_map(|i| free(group, i))
+    (from..group.resources.len()).find_map(|i| cancel_open_call(group, i))
 }
 
 /// Cancels the open operation on a resource, once.
-fn free(group: &GroupState, i: usize) -> Option<Step> {
+fn cancel_open_call(group: &GroupState, i: usize) -> Option<Step> {
     uncancelled(group, i).map(Step::Cancel)
 }
 

@@ -10,7 +10,7 @@ use crate::data::status::event::EventData;
 use crate::execution::edits::validation::EditRules;
 use crate::execution::group::GroupState;
 use crate::execution::outputs::Outputs;
-use crate::execution::resource::{FailureResponse, ResourceState, cut};
+use crate::execution::resource::{FailureResponse, ResourceState, truncate_line};
 use crate::execution::{ExecuteOutput, Want};
 use crate::model::{Cluster, Resource};
 use crate::types::id::{GroupId, OpId};
@@ -46,9 +46,9 @@ impl PlannedStop {
 }
 
 impl GroupState {
-    fn is_sound(&self) -> bool {
+    fn is_faultless(&self) -> bool {
         let has_failed = |it: &ResourceState| {
-            it.phase == ResourcePhase::Failed && it.verdict != FailureResponse::Ignore
+            it.phase == ResourcePhase::Failed && it.response != FailureResponse::Ignore
         };
         !self.resources.iter().any(has_failed)
             && self.gave_up.is_none()
@@ -61,14 +61,14 @@ impl GroupState {
     }
 
     fn stage(&self) -> Option<MoveStage> {
-        self.word.stage.filter(|_| self.planned.is_orderly && !self.maintenance)
+        self.data_facts.stage.filter(|_| self.planned.is_orderly && !self.maintenance)
     }
 
     /// What the agents are told in a stop.
     pub(crate) fn is_stop_planned(&self) -> bool {
         self.planned.is_orderly
-            && (self.word.stage == Some(MoveStage::Stopping)
-                || self.floor().is_some()
+            && (self.data_facts.stage == Some(MoveStage::Stopping)
+                || self.restarts_from().is_some()
                 || self.retiring)
     }
 
@@ -97,13 +97,14 @@ impl GroupState {
         rules: &EditRules,
         outputs: &mut Outputs,
     ) {
-        self.planned.is_orderly = self.is_sound() && (self.planned.is_orderly || self.is_serving());
+        self.planned.is_orderly =
+            self.is_faultless() && (self.planned.is_orderly || self.is_serving());
         let Some(cluster) = rules.cluster.as_ref().filter(|_| rules.asks_agents) else { return };
         self.planned.can_prepare =
             self.resources.iter().any(|it| cluster.planned.prepares(&self.id, &it.spec));
         self.planned.calls_agents = self.planned.can_prepare || !cluster.planned.drains.is_empty();
         let (stage, stays) = (self.stage(), self.goal() != Want::Stop && self.is_serving());
-        if self.word.stage != Some(MoveStage::Stopping) || stays {
+        if self.data_facts.stage != Some(MoveStage::Stopping) || stays {
             (self.planned.has_begun_to_drain, self.planned.connections_cut) = (false, None);
         }
 
@@ -185,7 +186,7 @@ impl GroupState {
             let roles = cluster
                 .managed_by(&group)
                 .map(|it| RoleOrder { peers: cluster.peers_of(it), ..RoleOrder::default() });
-            let word =
+            let facts =
                 DataFacts { roles, client_addresses: addresses.clone(), ..DataFacts::default() };
             Operation {
                 op,
@@ -194,7 +195,7 @@ impl GroupState {
                 action,
                 timeout: limit,
                 spec,
-                word,
+                word: facts,
                 probe: false,
                 validates: Vec::new(),
             }
@@ -221,7 +222,7 @@ impl GroupState {
         };
         let (group, took) = (self.id.clone(), Span::millis(now.since(open.since).as_millis()));
         if result.outcome != OpOutcome::Done {
-            let reason = cut(result.reason.as_deref().unwrap_or_default());
+            let reason = truncate_line(result.reason.as_deref().unwrap_or_default());
             outputs.event(EventData::MoveStepFailed { group: group.clone(), reason });
         } else if open.step == MoveStep::Prepare {
             outputs.event(EventData::Prepared { group: group.clone(), took });

@@ -11,7 +11,7 @@ use crate::data::status::event::EventData;
 use crate::execution::failures::recovery::describe;
 use crate::execution::group::GroupState;
 use crate::execution::outputs::Outputs;
-use crate::execution::resource::{Open, ResourceState, cut};
+use crate::execution::resource::{OpenCall, ResourceState, truncate_line};
 use crate::types::time::Time;
 
 /// The attribute by which a `status` asks for a `start`, with the reason.
@@ -22,7 +22,8 @@ const RETURNED: &str = "returned";
 /// The first resource that is due, once everything before it works.
 pub(crate) fn next(group: &GroupState) -> Option<Step> {
     let resources = &group.resources;
-    let works = |r: &ResourceState| r.is_up() && r.external_fault().is_none() && !r.is_doubted();
+    let works =
+        |r: &ResourceState| r.is_up() && r.external_fault().is_none() && !r.needs_confirmation();
     let i = resources.iter().position(|resource| resource.repeat_due)?;
     let ready = resources[..=i].iter().all(|r| works(r) && !r.is_changing())
         && resources[i].phase == ResourcePhase::Running
@@ -54,7 +55,12 @@ impl GroupState {
         if resource.spec.is_like_an_address() && !std::mem::replace(&mut resource.repeat_due, true)
         {
             let (group, resource, agent) = self.event_subject(i);
-            outputs.event(EventData::Repairing { group, resource, agent, reason: cut(why) });
+            outputs.event(EventData::Repairing {
+                group,
+                resource,
+                agent,
+                reason: truncate_line(why),
+            });
         }
     }
 
@@ -62,7 +68,7 @@ impl GroupState {
         &mut self,
         now: Time,
         i: usize,
-        open: &Open,
+        open: &OpenCall,
         result: &OpResult,
         outputs: &mut Outputs,
     ) {

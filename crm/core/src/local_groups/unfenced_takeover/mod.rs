@@ -288,7 +288,7 @@ impl LocalGroups {
 
     /// The fault that silenced its owner may also keep it from running here.
     fn has_external_fault(&self, view: View<'_>, group: &Group) -> bool {
-        self.report.eligible.get(&group.id).is_some_and(|word| word.eligible == Some(false))
+        self.report.eligible.get(&group.id).is_some_and(|answer| answer.eligible == Some(false))
             || !self.needs_allow_takeover(view, group)
     }
 

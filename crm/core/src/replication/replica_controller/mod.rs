@@ -350,7 +350,7 @@ impl ReplicaController {
         }
     }
 
-    fn tell(&mut self, data: EventData) {
+    fn emit(&mut self, data: EventData) {
         let event = Event::from(data).group(&self.service.group_id());
         self.outputs.push_back(ControllerOutput::Event(event));
     }

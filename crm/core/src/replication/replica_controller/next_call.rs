@@ -160,8 +160,8 @@ impl ReplicaController {
         let Some(copy) = self.copy.as_ref().filter(|_| !self.stale) else {
             return Some(Action::Status);
         };
-        let look = (self.next_check <= orders.now).then_some(Action::Status);
-        let Some(ledger) = orders.ledger else { return look };
+        let status = (self.next_check <= orders.now).then_some(Action::Status);
+        let Some(ledger) = orders.ledger else { return status };
         if orders.needs_check_after(copy.under) {
             return Some(Action::Status);
         }
@@ -177,19 +177,19 @@ impl ReplicaController {
         }
         if orders.phase == GroupPhase::Running {
             // The executor looks at each interval.
-            return look.filter(|_| self.pause < self.service.interval && self.silence.is_none());
+            return status.filter(|_| self.pause < self.service.interval && self.silence.is_none());
         }
         if !may_try || orders.granted || !orders.phase.is_stopped() {
-            return look;
+            return status;
         }
         if let Some(why) = self.why_stop(orders, ledger, copy).filter(|_| orders.may_stop) {
             if self.tries <= 1 && self.failure.is_none() {
                 let (service, reason) = (self.service.id.clone(), why.to_string());
-                self.tell(EventData::StandbyStopping { service, reason });
+                self.emit(EventData::StandbyStopping { service, reason });
             }
             return Some(Action::Stop);
         }
-        if self.starts_a_standby(orders, ledger, copy) { Some(Action::Start) } else { look }
+        if self.starts_a_standby(orders, ledger, copy) { Some(Action::Start) } else { status }
     }
 
     /// Why a server that runs here without the grant has to stop.

@@ -24,7 +24,7 @@ impl ReplicaController {
         let Some(result) = self.open.as_mut().and_then(|open| open.result.take()) else { return };
         let Some(call) = self.open.take() else { return };
         if call.action == Action::Status {
-            return self.looked(orders, &call, result);
+            return self.status_ended(orders, &call, result);
         }
         let stops = matches!(call.action, Action::Stop | Action::Demote);
         let done =
@@ -51,8 +51,8 @@ impl ReplicaController {
                 }
             }
             Action::Sync => {
-                let said = result.attributes.get("position").filter(|_| done);
-                self.feed.apply(call.awaited, said.and_then(|text| Position::parse(text)));
+                let reported = result.attributes.get("position").filter(|_| done);
+                self.feed.apply(call.awaited, reported.and_then(|text| Position::parse(text)));
             }
             _ if stops => {
                 (self.feed, self.catching_up, self.follows) =
@@ -103,7 +103,7 @@ impl ReplicaController {
         }
         let why = why.map(|why| format!("{} failed: {why}", action.as_str()));
         if let (Some(why), None) = (&why, &self.failure) {
-            self.tell(EventData::ServiceFailed {
+            self.emit(EventData::ServiceFailed {
                 service: self.service.id.clone(),
                 reason: why.clone(),
             });
@@ -111,7 +111,7 @@ impl ReplicaController {
         self.failure = why.map(|why| (action, why));
     }
 
-    fn looked(&mut self, orders: &Orders<'_>, call: &OpenCall, mut result: OpResult) {
+    fn status_ended(&mut self, orders: &Orders<'_>, call: &OpenCall, mut result: OpResult) {
         if call.cancelled {
             self.stale = true;
         } else {
@@ -176,7 +176,7 @@ impl ReplicaController {
         // The executor reports the silence of a primary.
         if earlier.is_none() && self.silence.is_some() && !orders.granted {
             let reason = format!("its server is silent: {}", why_failed(result));
-            self.tell(EventData::ServiceFailed { service: self.service.id.clone(), reason });
+            self.emit(EventData::ServiceFailed { service: self.service.id.clone(), reason });
         }
     }
 
@@ -192,7 +192,7 @@ impl ReplicaController {
                 let holders = orders.ledger.map(Ledger::holders).unwrap_or_default();
                 // A primary with a score does not list its standbys.
                 if copy.score.is_none() {
-                    self.feed.look(now, &self.service, orders.own, &holders, result);
+                    self.feed.read_status(now, &self.service, orders.own, &holders, result);
                 }
                 if orders.granted && !self.catching_up && orders.phase != GroupPhase::Starting {
                     self.set_role(Some(PRIMARY), "");
@@ -269,10 +269,10 @@ impl ReplicaController {
     fn raise_alarms(&mut self, before: &CopyReport, copy: &CopyReport) {
         let id = self.service.id.clone();
         if copy.lost > before.lost {
-            self.tell(EventData::TransactionsLost { service: id.clone(), count: copy.lost });
+            self.emit(EventData::TransactionsLost { service: id.clone(), count: copy.lost });
         }
         if copy.cancelled > 0 && before.cancelled == 0 {
-            self.tell(EventData::CommitCancelled { service: id });
+            self.emit(EventData::CommitCancelled { service: id });
         }
     }
 
@@ -292,6 +292,6 @@ impl ReplicaController {
             }
             _ => return,
         };
-        self.tell(event);
+        self.emit(event);
     }
 }
