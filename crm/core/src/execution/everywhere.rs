@@ -41,8 +41,8 @@ impl GroupState {
             Health::Unknown { .. } => (NeedState::Unknown, format!("its check {check}")),
             _ => (NeedState::Healthy, String::new()),
         };
-        let wavering =
-            works && self.resources.iter().any(|it| it.check.wavering || it.silence.is_some());
+        let wavering = works
+            && self.resources.iter().any(|it| it.check.wavering || it.unclear.silence().is_some());
         NeedReport {
             state,
             reason,

@@ -1,11 +1,11 @@
 //! Derives a resource's state from the result of an operation.
 
 use super::Want;
-use super::failures::external_fault::{self, is_ineligible};
+use super::failures::external_fault::{ELIGIBLE, FaultEnd, is_ineligible, reported_fault};
 use super::failures::recovery::{describe, lacks_something};
 use super::group::GroupState;
 use super::outputs::Outputs;
-use super::resource::{FailureResponse, OpenCall, ResourceState, truncate_line};
+use super::resource::{FailureResponse, OpenCall, Purpose, ResourceState, truncate_line};
 use crate::data::operation::{Action, BUSY, OpOutcome, OpResult, SHORTAGE};
 use crate::data::packet::{Eligibility, FailureKind};
 use crate::data::status::ResourcePhase;
@@ -36,7 +36,7 @@ impl GroupState {
         outputs: &mut Outputs,
     ) {
         self.excuse_silence(now);
-        if open.validates {
+        if open.purpose == Purpose::Validation {
             if open.needs_another_check {
                 self.resources[i].check_soon(now);
             }
@@ -55,7 +55,9 @@ impl GroupState {
         let result = excused.as_ref().unwrap_or(result);
 
         match open.action {
-            _ if open.repeats => self.repeat_ended(now, i, &open, result, outputs),
+            _ if open.purpose == Purpose::RepeatedStart => {
+                self.repeat_ended(now, i, &open, result, outputs)
+            }
             Action::Start | Action::Promote => self.start_ended(now, i, &open, result, outputs),
             Action::Stop | Action::Demote => self.stop_ended(now, i, result, outputs),
             Action::Status | Action::Sync => self.status_ended(now, i, &open, result, outputs),
@@ -94,7 +96,7 @@ impl GroupState {
         let resource = &mut self.resources[i];
         resource.take_attributes(result);
         let reason = describe(resource, Action::Start, result);
-        let in_place = resource.external_faults.in_place;
+        let in_place = resource.external_faults.restores_in_place();
         match result.outcome {
             OpOutcome::Done | OpOutcome::RunningPromoted => {
                 resource.set(ResourcePhase::Running, None);
@@ -108,11 +110,11 @@ impl GroupState {
             }
             // Its network has gone since the `status`, as in the middle of a restart.
             _ if in_place
-                && external_fault::cause(resource, result).is_some()
+                && reported_fault(resource, result).is_some()
                 && is_ineligible(result) =>
             {
                 resource.set(ResourcePhase::Running, None);
-                self.found_cause(now, i, result, outputs);
+                self.handle_external_fault(now, i, result, outputs);
                 return;
             }
             // The unit's timeout was raised since the last status check, and its job goes on.
@@ -138,7 +140,7 @@ impl GroupState {
         // The later resources must not run without their storage. A group of one has none to
         // protect.
         let is_ignored = resource.spec.on_fail == OnFail::Ignore && !resource.spec.is_storage();
-        match external_fault::cause(resource, result) {
+        match reported_fault(resource, result) {
             _ if is_ignored && self.resources.len() > 1 => {
                 self.resources[i].phase = ResourcePhase::Failed;
                 self.resources[i].response = FailureResponse::Ignore;
@@ -146,7 +148,7 @@ impl GroupState {
                 outputs.event(EventData::ResourceFailed { group, resource, reason });
             }
             Some(_) if self.withdraw(now, i, &reason, outputs) => {}
-            Some(why) => self.begin_external_fault(now, i, why, false, outputs),
+            Some(why) => self.begin_external_fault(now, i, why, FaultEnd::SeenByRetry, outputs),
             None => self.give_up(now, i, FailureKind::Start, reason, outputs),
         }
     }
@@ -217,8 +219,7 @@ impl GroupState {
         let before = resource.phase;
         let reason = describe(resource, Action::Status, result);
         resource.last_status_at = Some(now);
-        resource.unsure = false;
-        resource.recheck = false;
+        resource.unclear.end_recheck();
         resource.next_check = now + resource.interval();
         resource.take_attributes(result);
         resource.read_eligibility(result, &reason);
@@ -228,7 +229,8 @@ impl GroupState {
         let unseen = before == ResourcePhase::Unknown && !resource.may_have_run;
         let lacks = unseen && lacks_something(&resource.spec, Action::Status, result.outcome);
         let answer = answer(result.outcome, lacks);
-        if self.waits_for_answer(now, i, open, result) || self.found_cause(now, i, result, outputs)
+        if self.waits_for_answer(now, i, open, result)
+            || self.handle_external_fault(now, i, result, outputs)
         {
             return;
         }
@@ -239,7 +241,7 @@ impl GroupState {
                 resource.spread_checks(now, &self.id);
             }
             (Answer::Running, ResourcePhase::Running) => {
-                resource.doubts = 0;
+                resource.unclear.note_clear_answer();
                 resource.reason = None;
                 resource.skip_polling_if_watched(now);
             }
@@ -287,15 +289,17 @@ impl GroupState {
                 outputs.event(EventData::StatusUnclear { group, resource, agent });
             }
             (Answer::Unclear | Answer::Missing, ResourcePhase::Unknown) => {
-                resource.doubts = resource.doubts.saturating_add(1);
+                resource.unclear.count_unclear_answer();
                 resource.reason = Some(reason);
-                if (goal == Want::Run || never_ran) && resource.doubts == 1 {
+                if (goal == Want::Run || never_ran) && resource.unclear.unclear_answers() == 1 {
                     resource.next_check = now;
                 }
             }
-            (Answer::Unclear, ResourcePhase::Running) if resource.doubts == 0 => {
+            (Answer::Unclear, ResourcePhase::Running)
+                if resource.unclear.unclear_answers() == 0 =>
+            {
                 // A single failed check moves nothing. Check once more.
-                resource.doubts = 1;
+                resource.unclear.count_unclear_answer();
                 resource.reason = Some(reason);
                 resource.next_check = now;
             }
@@ -303,7 +307,7 @@ impl GroupState {
             _ => {}
         }
         let resource = &mut self.resources[i];
-        resource.assess_external_fault(now, result, goal);
+        resource.review_external_fault(now, result, goal);
         if resource.phase != before {
             resource.false_alarms = 0;
         }
@@ -341,8 +345,7 @@ impl ResourceState {
             result.outcome,
             OpOutcome::Done | OpOutcome::RunningPromoted | OpOutcome::NotRunning
         );
-        let attribute =
-            result.attributes.get(external_fault::ELIGIBLE).map_or("", String::as_str).trim();
+        let attribute = result.attributes.get(ELIGIBLE).map_or("", String::as_str).trim();
         let (value, why) = attribute.split_once(char::is_whitespace).unwrap_or((attribute, ""));
         let eligible = match value {
             "yes" if answered => Some(true),

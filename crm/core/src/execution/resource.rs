@@ -2,13 +2,14 @@
 
 use super::checks::frozen::FROZEN;
 use super::checks::health_check::HealthCheck;
+use super::checks::unclear_status::UnclearStatus;
+use super::failures::disk_fault::DiskSuspicion;
 use super::failures::external_fault::ExternalFaults;
 use super::failures::failure_time::FailureTime;
 use super::replicated_data::{DataState, SAME_SETTINGS};
 use crate::data::data_report::CheckRequest;
 use crate::data::operation::{Action, OpOutcome, OpResult};
 use crate::data::packet::Eligibility;
-use crate::data::silence::Silence;
 use crate::data::status::ResourcePhase;
 use crate::model::Resource;
 use crate::types::id::{OpId, ResourceId};
@@ -51,10 +52,7 @@ pub(super) struct ResourceState {
     pub(super) failure_time: FailureTime,
     /// Events in a row that led to a status which found nothing new.
     pub(super) false_alarms: u32,
-    /// Answers of `status` in a row that said neither running nor stopped.
-    pub(super) doubts: u32,
-    /// Since the last status, a resource was stopped that may be the same thing as this one.
-    pub(super) unsure: bool,
+    pub(super) unclear: UnclearStatus,
     /// This daemon instance has tried to start it, or has seen it running.
     pub(super) may_have_run: bool,
     /// It was to be stopped because its status was unclear, and the stop was not possible either.
@@ -64,19 +62,10 @@ pub(super) struct ResourceState {
     /// Restarts in place since the last clear.
     pub(super) restarts: u32,
     pub(super) external_faults: ExternalFaults,
+    pub(super) disk_suspicion: DiskSuspicion,
     pub(super) check: HealthCheck,
     /// It runs, and its `start` is to be called again.
     pub(super) repeat_due: bool,
-    /// It counts as stopped, but an operator may have started it during a maintenance.
-    pub(super) recheck: bool,
-    /// Since when `status` has given no verdict, through no fault of the resource.
-    pub(super) excused_since: Option<Time>,
-    /// Its last status checks got no answer, and it still has time.
-    pub(super) silence: Option<Silence>,
-    /// When a replica controller began a check that failed. Its result answers the next `status`.
-    pub(super) observed_since: Option<Time>,
-    /// Until then, a silence was the fault of something else.
-    pub(super) silence_counts_from: Time,
     /// Its stop failed for a shortage on the machine, and is repeated when that is over.
     pub(super) repeats_stop: bool,
     /// How long systemd allows for its start and for its stop. Zero if that is not known.
@@ -94,10 +83,7 @@ pub(super) struct OpenCall {
     pub(super) action: Action,
     pub(super) since: Time,
     pub(super) timeout: Span,
-    /// A start of a resource that runs.
-    pub(super) repeats: bool,
-    /// It stands for the readiness checks before a restart.
-    pub(super) validates: bool,
+    pub(super) purpose: Purpose,
     pub(super) cancelled: bool,
     /// An event arrived while it was open, so another check follows.
     pub(super) needs_another_check: bool,
@@ -105,6 +91,17 @@ pub(super) struct OpenCall {
     pub(super) overdue: bool,
     /// The last request that had arrived when it began.
     pub(super) answers: Option<CheckRequest>,
+}
+
+/// What an open call is for, which decides how its result is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Purpose {
+    /// The result sets the phase of the resource.
+    Ordinary,
+    /// A `start` of a running resource, as for announcing an address. Its failure is not final.
+    RepeatedStart,
+    /// The readiness checks before a restart, which take the place of a `status`.
+    Validation,
 }
 
 /// How the executor handles a failed resource.
@@ -137,20 +134,15 @@ impl ResourceState {
             last_status_at: None,
             failure_time: FailureTime::default(),
             false_alarms: 0,
-            doubts: 0,
-            unsure: false,
+            unclear: UnclearStatus::default(),
             may_have_run: false,
             unstoppable: false,
             response: FailureResponse::Undecided,
             restarts: 0,
             external_faults: ExternalFaults::default(),
+            disk_suspicion: DiskSuspicion::None,
             check: HealthCheck::default(),
             repeat_due: false,
-            recheck: false,
-            excused_since: None,
-            silence: None,
-            observed_since: None,
-            silence_counts_from: Time::default(),
             repeats_stop: false,
             unit_timeouts: [Span::ZERO; 2],
             invocation: None,
@@ -178,7 +170,7 @@ impl ResourceState {
 
     /// Whether it counts as running, but needs a `status` before anything is started on it.
     pub(super) fn needs_confirmation(&self) -> bool {
-        self.phase == ResourcePhase::Running && (self.doubts > 0 || self.unsure)
+        self.phase == ResourcePhase::Running && self.unclear.may_have_stopped()
     }
 
     /// Whether an operation is open that could start something (H15). A `status` cannot.
@@ -193,13 +185,9 @@ impl ResourceState {
     pub(super) fn set(&mut self, phase: ResourcePhase, reason: Option<String>) {
         self.phase = phase;
         self.reason = reason;
-        self.doubts = 0;
-        self.unsure = false;
-        self.external_faults.in_place &= phase == ResourcePhase::Starting;
+        self.unclear.reset();
+        self.external_faults.note_phase(phase);
         self.repeat_due &= phase == ResourcePhase::Running;
-        self.recheck = false;
-        self.excused_since = None;
-        (self.silence, self.observed_since) = (None, None);
         self.repeats_stop = false;
         self.may_have_run |= phase == ResourcePhase::Running;
         self.response = FailureResponse::Undecided;
@@ -258,7 +246,7 @@ impl ResourceState {
     pub(super) fn has_unhandled_failure(&self) -> bool {
         match self.phase {
             ResourcePhase::Failed => self.response == FailureResponse::Undecided,
-            ResourcePhase::Unknown => self.doubts >= 2 && self.is_idle(),
+            ResourcePhase::Unknown => self.unclear.unclear_answers() >= 2 && self.is_idle(),
             _ => false,
         }
     }

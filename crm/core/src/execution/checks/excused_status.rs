@@ -29,7 +29,7 @@ impl GroupState {
         let resource = &mut self.resources[i];
         let is_busy = result.attributes.contains_key(BUSY);
         let was_busy = resource.attributes.contains_key(BUSY);
-        let since = resource.excused_since.take();
+        let since = resource.unclear.end_excuse();
         let is_running = resource.phase == ResourcePhase::Running;
         if goal == Want::Stop || !(is_running || resource.phase == ResourcePhase::Unknown) {
             return false;
@@ -63,7 +63,7 @@ impl GroupState {
             }
             _ => return false,
         };
-        if now.since(*resource.excused_since.insert(since.unwrap_or(now))) >= limit {
+        if resource.unclear.excuse(now, since) >= limit {
             return false;
         }
         resource.take_attributes(result);
@@ -91,7 +91,7 @@ impl GroupState {
 impl ResourceState {
     /// Whether systemd may be restarting it. An open status check waits for such a job.
     pub(crate) fn may_be_busy(&self) -> bool {
-        (self.excused_since.is_some() && self.attributes.contains_key(BUSY))
+        (self.unclear.is_excused() && self.attributes.contains_key(BUSY))
             || (self.spec.may_be_unit() && !self.is_idle())
     }
 }

@@ -59,7 +59,7 @@ impl GroupState {
         {
             // The first unanswered check can come a whole interval after the hang has begun.
             let estimate = resource.failure_time.estimate_hang(frozen.since);
-            if let Some(began) = resource.silence.and(estimate) {
+            if let Some(began) = resource.unclear.silence().and(estimate) {
                 frozen.since = frozen.since.min(began);
             }
             let lasted = whole_millis(now.since(frozen.since));

@@ -5,3 +5,4 @@ pub(super) mod frozen;
 pub(super) mod health_check;
 mod silence;
 pub(super) mod status_schedule;
+pub(super) mod unclear_status;

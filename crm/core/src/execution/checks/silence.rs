@@ -1,14 +1,13 @@
 //! A resource that does not answer is reported as frozen at once, but it has failed only when its
-//! [`Silence`] has lasted too long. The time does not count while an earlier resource is the likely
+//! silence has lasted too long. The time does not count while an earlier resource is the likely
 //! cause.
 
 use super::frozen::FROZEN;
 use crate::data::operation::{Action, OpResult};
-use crate::data::silence::Silence;
 use crate::data::status::ResourcePhase;
 use crate::execution::Want;
 use crate::execution::group::GroupState;
-use crate::execution::resource::{OpenCall, ResourceState, truncate_line};
+use crate::execution::resource::{OpenCall, Purpose, ResourceState, truncate_line};
 use crate::model::OnFail;
 use crate::types::time::{Span, Time};
 
@@ -22,7 +21,7 @@ impl GroupState {
         let mut is_excused = false;
         for resource in &mut self.resources {
             if is_excused || resource.is_frozen() {
-                resource.silence_counts_from = now;
+                resource.unclear.excuse_silence_until(now);
             }
             is_excused |= resource.is_stalled() || resource.external_fault().is_some();
         }
@@ -48,19 +47,13 @@ impl GroupState {
             && resource.external_fault().is_none();
 
         let resource = &mut self.resources[i];
-        let began = resource.observed_since.take().map_or(open.since, |it| it.min(open.since));
-        let silence = Silence::after(resource.silence.take(), &resource.spec, began, result);
-        let Some(silence) = silence.filter(|_| may_wait) else { return false };
-        // It counts as the first of two failed checks, so an error that follows is final.
-        resource.doubts = resource.doubts.max(1);
-        if silence.counted_from(resource.silence_counts_from).is_too_long(now) {
-            return false;
-        }
+        let silence =
+            resource.unclear.update_silence(now, &resource.spec, open.since, result, may_wait);
+        let Some(silence) = silence else { return false };
         let (id, limit) = (&resource.spec.id, silence.limit);
         let why = result.reason.as_deref().unwrap_or("its status check timed out");
         resource.reason =
             Some(truncate_line(&format!("{id} is silent, and gets {limit} to recover: {why}")));
-        resource.silence = Some(silence);
         resource.next_check = now.max(open.since + ASK_EVERY);
 
         // The storage below may hang, and not have noticed that yet.
@@ -77,32 +70,31 @@ impl ResourceState {
 
     /// Since when it has answered neither its agent nor its health check, and a text about that.
     pub(crate) fn unanswered(&self) -> Option<(Time, String)> {
-        let by_agent = || Some((self.silence?.since, self.reason.clone()?));
+        let by_agent = || Some((self.unclear.silence()?.since, self.reason.clone()?));
         let counts = self.phase == ResourcePhase::Running && self.spec.on_fail != OnFail::Ignore;
         counts.then(|| by_agent().or_else(|| self.unanswered_probe())).flatten()
     }
 
     /// Whether the resources that depend on it may be waiting for it.
     pub(crate) fn is_stalled(&self) -> bool {
-        self.is_frozen() || self.silence.is_some() || self.unanswered().is_some()
+        self.is_frozen() || self.unclear.silence().is_some() || self.unanswered().is_some()
     }
 
     /// Whether the stop of a later resource would probably hang.
     pub(crate) fn has_stalled_disk(&self) -> bool {
-        self.silence.is_some_and(|it| it.of_disk) || (self.is_frozen() && self.spec.is_storage())
-    }
-
-    /// The silence as it counts towards the limit.
-    pub(crate) fn counted_silence(&self) -> Option<Silence> {
-        self.silence.map(|it| it.counted_from(self.silence_counts_from))
+        self.unclear.silence().is_some_and(|it| it.of_disk)
+            || (self.is_frozen() && self.spec.is_storage())
     }
 
     /// Whether an event, such as the exit of the server, waits behind a check that probably hangs.
     pub(crate) fn has_outdated_check(&self, now: Time) -> bool {
         let is_outdated = |it: &OpenCall| {
-            it.action == Action::Status && it.needs_another_check && !it.cancelled && !it.validates
+            it.action == Action::Status
+                && it.needs_another_check
+                && !it.cancelled
+                && it.purpose != Purpose::Validation
         };
-        self.counted_silence().is_some_and(|it| !it.is_too_long(now))
+        self.unclear.counted_silence().is_some_and(|it| !it.is_too_long(now))
             && self.open.as_ref().is_some_and(is_outdated)
     }
 }

@@ -49,7 +49,7 @@ impl GroupState {
             ResourcePhase::Stopped => {
                 (resource.spec.observe_everywhere
                     || resource.external_fault().is_some()
-                    || (resource.recheck && self.is_rechecking()))
+                    || (resource.unclear.may_have_started() && self.is_rechecking()))
                     && !(self.retiring && self.all_stopped_from(0))
                     && !self.is_about_to_restart(i)
             }
@@ -75,14 +75,15 @@ impl GroupState {
         }
         for resource in self.resources.iter_mut().filter(|r| r.is_stopped() && is_meant(&r.spec.id))
         {
-            (resource.recheck, resource.next_check) = (true, now);
+            resource.unclear.suspect_start();
+            resource.next_check = now;
         }
     }
 
     /// Whether that check is under way. Nothing is stopped before its end, so the order holds (I2).
     pub(crate) fn is_rechecking(&self) -> bool {
         let is_idle = self.want == Want::Stop && !self.retiring && self.restarts_from().is_none();
-        is_idle && self.resources.iter().any(|resource| resource.recheck)
+        is_idle && self.resources.iter().any(|resource| resource.unclear.may_have_started())
     }
 }
 
@@ -91,11 +92,15 @@ impl ResourceState {
         self.spec.interval.max(INTERVAL_MIN)
     }
 
+    /// Whether the agent has set up watches that report every change.
+    pub(crate) fn is_watched(&self) -> bool {
+        self.attributes.get(WATCHED).is_some_and(|value| value == "yes")
+    }
+
     /// A running resource was found healthy again. If its watches report every failure, the next
     /// poll is only a safety net.
     pub(crate) fn skip_polling_if_watched(&mut self, now: Time) {
-        let watched = self.attributes.get(WATCHED).is_some_and(|value| value == "yes");
-        if watched && self.spec.may_rest {
+        if self.is_watched() && self.spec.may_rest {
             self.next_check = now + self.interval() * WATCHED_INTERVALS;
         }
     }
@@ -138,7 +143,7 @@ impl ResourceState {
 
     /// Something about this resource has changed, so check it at once.
     pub(crate) fn note_event(&mut self, now: Time) {
-        if self.doubts == 0 {
+        if self.unclear.unclear_answers() == 0 {
             // A check that is still open may have been hanging.
             self.failure_time.changed(self.open.as_ref().map_or(now, |open| open.since));
         }

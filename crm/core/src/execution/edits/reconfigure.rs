@@ -167,7 +167,7 @@ impl GroupState {
                 gone.iter().any(|gone| gone.spec.id == own.id || gone.spec.clashes_with(own));
             let undecided = resource.response == FailureResponse::Undecided;
             match resource.phase {
-                ResourcePhase::Running if !stopped_with_it => resource.unsure = true,
+                ResourcePhase::Running if !stopped_with_it => resource.unclear.suspect_stop(),
                 ResourcePhase::Running | ResourcePhase::Unknown => {
                     resource.set(ResourcePhase::Unknown, None);
                 }

@@ -60,22 +60,44 @@ pub(crate) type Planned = (Restart, Vec<Resource>);
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Validation {
     planned: Option<Planned>,
-    /// The checks have to be made, or are under way.
-    is_due: bool,
-    /// The call that was made for this restart. The result of an earlier one may be outdated.
-    call: Option<OpId>,
+    stage: Stage,
+    /// Why the last checks have failed.
     pub(crate) refusal: Option<String>,
-    pub(crate) repeat_at: Option<Time>,
+}
+
+/// The progress of the checks for the planned restart.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+enum Stage {
+    /// The checks have ended, or there are none.
+    #[default]
+    Idle,
+    /// The checks begin as soon as a resource is free for the call.
+    Due,
+    /// Only the result of this call counts. An earlier call may have checked another definition.
+    Running(OpId),
+    /// The checks of an edit have failed, and are due again at this time.
+    RepeatAt(Time),
 }
 
 impl Validation {
     pub(crate) fn report(&self) -> Option<RestartValidation> {
-        let running = self.is_due.then_some(RestartValidation::Running);
+        let running = self.awaits_result().then_some(RestartValidation::Running);
         self.refusal.clone().map(RestartValidation::Failed).or(running)
     }
 
     pub(crate) fn has_passed(&self, restart: Restart) -> bool {
-        self.restart() == Some(restart) && !self.is_due && self.refusal.is_none()
+        self.restart() == Some(restart) && !self.awaits_result() && self.refusal.is_none()
+    }
+
+    pub(crate) fn repeat_at(&self) -> Option<Time> {
+        match self.stage {
+            Stage::RepeatAt(at) => Some(at),
+            Stage::Idle | Stage::Due | Stage::Running(_) => None,
+        }
+    }
+
+    fn awaits_result(&self) -> bool {
+        matches!(self.stage, Stage::Due | Stage::Running(_))
     }
 
     fn restart(&self) -> Option<Restart> {
@@ -93,7 +115,8 @@ impl Validation {
             _ => false,
         };
         let refusal = self.refusal.take().filter(|_| keeps_refusal);
-        *self = Validation { planned, is_due, refusal, ..Validation::default() };
+        let stage = if is_due { Stage::Due } else { Stage::Idle };
+        *self = Validation { planned, stage, refusal };
     }
 }
 
@@ -109,8 +132,8 @@ impl GroupState {
             self.edit.decide(Clearance::Given);
         }
         self.examine_edit(rules);
-        if self.validation.repeat_at.take_if(|at| *at <= now).is_some() {
-            self.validation.is_due = true;
+        if self.validation.repeat_at().is_some_and(|at| at <= now) {
+            self.validation.stage = Stage::Due;
         }
 
         let asked = counters.and_then(|counters| counters.get(&self.id)).copied();
@@ -175,8 +198,7 @@ impl GroupState {
     pub(crate) fn begin_validation(&mut self, now: Time, rules: &EditRules, outputs: &mut Outputs) {
         // A result must be fresh when the restart begins. A service's standby has no goal here.
         let may_restart = self.goal() == Want::Run || self.restarts.of_service().is_some();
-        let Validation { planned: Some((_, tested)), is_due: true, call: None, .. } =
-            &self.validation
+        let Validation { planned: Some((_, tested)), stage: Stage::Due, .. } = &self.validation
         else {
             return;
         };
@@ -188,8 +210,9 @@ impl GroupState {
         let place =
             self.resources.iter().position(is_tested).or(self.resources.len().checked_sub(1));
         if let Some(i) = place.filter(|i| self.busy(*i).is_none()) {
-            self.call(now, i, Action::Status, self.validation_orders(tested, rules), outputs);
-            self.validation.call = self.resources[i].open.as_ref().map(|open| open.op);
+            let orders = self.validation_orders(tested, rules);
+            self.validation.stage =
+                Stage::Running(self.call(now, i, Action::Status, orders, outputs));
         }
     }
 
@@ -219,11 +242,14 @@ impl GroupState {
         outputs: &mut Outputs,
     ) {
         let validation = &mut self.validation;
-        let is_cancelled = open.cancelled || result.outcome == OpOutcome::Cancelled;
-        if validation.call.take_if(|call| *call == open.op).is_none() || is_cancelled {
+        if validation.stage != Stage::Running(open.op) {
             return;
         }
-        validation.is_due = false;
+        if open.cancelled || result.outcome == OpOutcome::Cancelled {
+            validation.stage = Stage::Due;
+            return;
+        }
+        validation.stage = Stage::Idle;
         if result.outcome == OpOutcome::Done {
             validation.refusal = None;
             return;
@@ -233,7 +259,7 @@ impl GroupState {
         let resource = named.unwrap_or_else(|| self.resources[i].spec.id.clone());
         let reason = truncate_line(result.reason.as_deref().unwrap_or("its checks gave no result"));
         if matches!(validation.restart(), Some(Restart::Edit | Restart::Rollout)) {
-            validation.repeat_at = Some(now + REPEAT_AFTER);
+            validation.stage = Stage::RepeatAt(now + REPEAT_AFTER);
         }
         if validation.refusal.replace(reason.clone()).is_none() {
             outputs.event(EventData::RestartRefused { group: self.id.clone(), resource, reason });

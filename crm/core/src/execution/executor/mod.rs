@@ -231,7 +231,7 @@ impl Executor {
                     Some(observed) if works => observed.failure_time.check_passed(began, now),
                     Some(observed) => {
                         observed.failure_time.check_failed(began);
-                        observed.observed_since = Some(began);
+                        observed.unclear.note_failed_controller_check(began);
                         observed.check_soon(now);
                     }
                     None => {}
@@ -269,7 +269,7 @@ impl Executor {
         let repeats = self
             .groups
             .values()
-            .flat_map(|it| [it.retry.at, it.validation.repeat_at, it.order.waits_until()]);
+            .flat_map(|it| [it.retry.at, it.validation.repeat_at(), it.order.waits_until()]);
         times.chain(repeats.flatten()).min()
     }
 

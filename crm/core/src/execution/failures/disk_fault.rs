@@ -28,10 +28,7 @@ impl ResourceState {
     /// Whether the later resources are left as they are, even if they have failed.
     pub(crate) fn excuses_later_ones(&self) -> bool {
         self.external_fault().is_some()
-            || matches!(
-                self.external_faults.disk,
-                DiskSuspicion::Checking(_) | DiskSuspicion::Confirmed
-            )
+            || matches!(self.disk_suspicion, DiskSuspicion::Checking(_) | DiskSuspicion::Confirmed)
     }
 }
 
@@ -43,7 +40,7 @@ impl GroupState {
     pub(crate) fn review_disks(&mut self, now: Time) {
         let mut rest = self.resources.as_mut_slice();
         while let Some((disk, later)) = rest.split_first_mut() {
-            disk.external_faults.disk = match disk.external_faults.disk {
+            disk.disk_suspicion = match disk.disk_suspicion {
                 _ if disk.phase != ResourcePhase::Running => DiskSuspicion::None,
                 _ if !later.iter().any(ResourceState::has_unhandled_failure) => DiskSuspicion::None,
                 _ if disk.has_stalled_disk() => DiskSuspicion::Confirmed,

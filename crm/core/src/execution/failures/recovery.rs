@@ -187,6 +187,7 @@ impl ResourceState {
     fn clear(&mut self, now: Time) {
         self.restarts = 0;
         self.external_faults = Default::default();
+        self.disk_suspicion = Default::default();
         match self.phase {
             ResourcePhase::StopFailed => {
                 self.phase = ResourcePhase::Failed;

@@ -10,9 +10,10 @@ use crate::execution::edits::progress::Clearance;
 use crate::execution::edits::validation::{EditRules, Restart};
 use crate::execution::group::GroupState;
 use crate::execution::outputs::Outputs;
-use crate::execution::resource::OpenCall;
+use crate::execution::resource::{OpenCall, Purpose};
 use crate::execution::{ExecuteOutput, Want};
-use crate::types::id::GroupId;
+use crate::rules::invariant;
+use crate::types::id::{GroupId, OpId};
 use crate::types::time::Time;
 use crm_collections::SortedMap;
 
@@ -126,30 +127,37 @@ impl GroupState {
         action: Action,
         validates: Vec<ResourceOrder>,
         outputs: &mut Outputs,
-    ) {
+    ) -> OpId {
         let op = outputs.next_op();
         let resource = &mut self.resources[i];
         let spec = resource.spec.clone();
         // Each resource has up to two checks, and a failed one is repeated.
         let checks = validates.iter().map(|it| it.spec.timeouts.status * 4);
         let usual = resource.timeout(action);
-        let silence = resource.counted_silence().filter(|_| action == Action::Status);
+        let silence = resource.unclear.counted_silence().filter(|_| action == Action::Status);
         let own = silence.map_or(usual, |it| it.next_timeout(now, usual));
         let timeout = checks.fold(own, |sum, it| sum + it);
         let probe = resource.is_probed_by(action);
         resource.may_have_run |= action == Action::Start || action == Action::Promote;
+        let purpose = match action {
+            Action::Start if resource.phase == ResourcePhase::Running => Purpose::RepeatedStart,
+            Action::Status if !validates.is_empty() => Purpose::Validation,
+            _ => Purpose::Ordinary,
+        };
+
+        invariant!(resource.is_idle(), "a resource has two open calls");
         resource.open = Some(OpenCall {
             op,
             action,
             since: now,
             timeout,
-            repeats: action == Action::Start && resource.phase == ResourcePhase::Running,
+            purpose,
             cancelled: false,
-            validates: !validates.is_empty(),
             needs_another_check: false,
             overdue: false,
             answers: self.data_request,
         });
+
         let group = self.id.clone();
         let resource = spec.id.clone();
         let stage =
@@ -158,5 +166,6 @@ impl GroupState {
         let operation =
             Operation { op, group, resource, action, timeout, spec, word: facts, probe, validates };
         outputs.queue.push_back(ExecuteOutput::Run(Box::new(operation)));
+        op
     }
 }

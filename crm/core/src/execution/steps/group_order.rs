@@ -149,7 +149,7 @@ impl GroupState {
     fn interrupts(&self, step: Step) -> Option<bool> {
         let (i, stops) = match step {
             Step::Stop(i) => (i, true),
-            Step::Start(i) if !self.resources[i].external_faults.in_place => (i, false),
+            Step::Start(i) if !self.resources[i].external_faults.restores_in_place() => (i, false),
             _ => return None,
         };
         self.edit.extended_from().is_none_or(|count| i < count).then_some(stops)

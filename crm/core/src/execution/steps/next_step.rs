@@ -44,9 +44,9 @@ pub(crate) fn check(group: &GroupState, now: Time) -> Option<Step> {
 
 /// The next step towards the group's goal, if it needs one now.
 pub(crate) fn act(group: &GroupState) -> Option<Step> {
-    let from = group.restarts_from();
+    let restarts_from = group.restarts_from();
     let is_down_from = |from| group.all_stopped_from(from) && group.all_idle_from(from);
-    if from.is_some_and(is_down_from) {
+    if restarts_from.is_some_and(is_down_from) {
         return Some(Step::FinishRestart);
     }
 
@@ -55,7 +55,7 @@ pub(crate) fn act(group: &GroupState) -> Option<Step> {
         Change::Stop => stop_highest(group, 0).or_else(|| {
             // A check that ends after another group has started the same thing would find it
             // running here.
-            cancel_checks(group, if group.retiring { 0 } else { from? })
+            cancel_checks(group, if group.retiring { 0 } else { restarts_from? })
         }),
         // Resources that must go down anyway are stopped, not judged. The others are judged
         // afterwards.
@@ -96,7 +96,7 @@ fn start_lowest(group: &GroupState, change: Change) -> Option<Step> {
     if resources[..lowest].iter().any(ResourceState::excuses_later_ones) {
         return None;
     }
-    let in_place = resources[lowest].external_faults.in_place;
+    let in_place = resources[lowest].external_faults.restores_in_place();
     match resources[lowest].phase {
         _ if matches!(change, Change::Start { .. }) => start(group, lowest),
         ResourcePhase::Failed if in_place => start(group, lowest),
@@ -129,7 +129,9 @@ fn stop_highest(group: &GroupState, from: usize) -> Option<Step> {
     match resource.phase {
         ResourcePhase::Starting => cancel_open_call(group, i),
         // Check it first. If the agent gives no clear answer, stop it.
-        ResourcePhase::Unknown if resource.doubts < group.unclear_answers_before_stop(resource) => {
+        ResourcePhase::Unknown
+            if resource.unclear.unclear_answers() < group.unclear_answers_before_stop(resource) =>
+        {
             None
         }
         ResourcePhase::Unknown | ResourcePhase::Running | ResourcePhase::Failed => {

@@ -80,8 +80,8 @@ impl GroupState {
             }
             return;
         }
-        resource.unsure = true;
-        resource.next_check = resource.pause(now);
+        resource.unclear.suspect_stop();
+        resource.next_check = resource.external_faults.next_retry(now);
         if !open.cancelled {
             let reason = describe(resource, Action::Start, result);
             let (group, resource) = (self.id.clone(), resource.spec.id.clone());
