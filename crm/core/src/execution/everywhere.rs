@@ -57,7 +57,7 @@ impl GroupState {
         let own = self.gave_up.clone().or_else(|| self.external_fault().map(str::to_owned));
         let own = own.or_else(|| self.resources.iter().find_map(|it| it.reason.clone()));
         let check = || self.resources.iter().find_map(|it| it.remark());
-        // During a restart the failure says more than the step that is under way.
+        // During a restart, the failure is more informative than the current step.
         let failure = before.filter(|before| {
             phase == GroupPhase::Starting
                 && matches!(before.phase, Some(GroupPhase::Starting | GroupPhase::Failed))
@@ -77,8 +77,8 @@ impl GroupState {
     }
 }
 
-/// The event of a service for an event of its group. Readers of the history count a group's events
-/// as outages, which these are not.
+/// Translates an event of the group into an event of the service. Otherwise readers of the history
+/// would count the event as an outage of a group.
 pub(super) fn service_event(id: &GroupId, event: Event) -> Option<Event> {
     let service = ServiceId::new(id.as_str());
     let data = match event.data {

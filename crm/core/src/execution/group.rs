@@ -28,7 +28,7 @@ pub(super) struct GroupState {
     pub(super) id: GroupId,
     pub(super) restart: RestartPolicy,
     pub(super) on_disk_error: OnDiskError,
-    /// In order; started from the first, stopped from the last (I2).
+    /// The resources start from the first, and stop from the last (I2).
     pub(super) resources: Vec<ResourceState>,
     pub(super) want: Want,
     pub(super) maintenance: bool,
@@ -38,31 +38,32 @@ pub(super) struct GroupState {
     pub(super) data_request: Option<CheckRequest>,
     pub(super) frozen: Option<Frozen>,
     pub(super) follow: Option<Follow>,
-    /// The primary that it follows is frozen, so its own clients wait too.
+    /// Set while the group follows a frozen primary, because its own clients then wait too.
     pub(super) frozen_by_primary: Option<Frozen>,
-    /// No longer configured: stopped, then forgotten.
+    /// The configuration no longer has the group. It is stopped, and then forgotten.
     pub(super) retiring: bool,
     /// Why this node gave the group up. It stays down until it is granted again or cleared.
     pub(super) gave_up: Option<String>,
     /// The check for which this node last gave the group up, until that failure is cleared.
     pub(super) fatal_check: Option<CheckFault>,
-    /// When it is retried if no coordinator moves it.
+    /// When to retry a group that was given up, if no coordinator moves it.
     pub(super) retry: Backoff,
     pub(super) edit: Edit,
     pub(super) fallback: Fallback,
-    /// R34: it starts nothing until other edited groups have stopped their old resources.
+    /// The group starts nothing until other edited groups have stopped their old resources (R34).
     pub(super) awaits_other_stops: bool,
     pub(super) restarts: Restarts,
     pub(super) validation: Validation,
     pub(super) planned: PlannedStop,
     pub(super) alternative: Alternative,
-    /// When resources were restarted in place, oldest first; no older than the window.
+    /// The times of the restarts in place within the restart window, oldest first.
     pub(super) restarted: VecDeque<Time>,
-    /// The failures after a start, since the last edit, `crm restart` or `crm clear`.
+    /// The number of failures after a start, since the last edit, `crm restart` or `crm clear`.
     pub(super) crashes: u32,
     /// Every resource has been checked once.
     pub(super) all_checked: bool,
-    /// Only what this daemon instance has started can be running (AS6).
+    /// This is the first daemon instance since the boot, so only what it has started can be running
+    /// (AS6).
     pub(super) since_boot: bool,
     /// The phase that was last reported to the operator, and since when.
     pub(super) announced: GroupPhase,
@@ -110,8 +111,8 @@ impl GroupState {
         }
     }
 
-    /// True if nothing should have started the resource (AS6). That counts as a proof only if its
-    /// agent can neither check nor stop it.
+    /// Whether nothing should have started the resource since the boot (AS6). This counts as proof
+    /// of a stop only if the agent can neither check nor stop the resource.
     pub(super) fn never_ran(&self, resource: &ResourceState) -> bool {
         self.since_boot && !resource.may_have_run
     }
@@ -147,7 +148,7 @@ impl GroupState {
         }
     }
 
-    /// The lowest resource that must go down once, for a restart or a new definition.
+    /// The position of the first resource that must stop once, for a restart or an edit.
     pub(super) fn restarts_from(&self) -> Option<usize> {
         self.orders().restarts_from()
     }
@@ -157,7 +158,7 @@ impl GroupState {
         self.edit.incoming().is_some() && !self.holds_edit()
     }
 
-    /// Whether the group goes on by its present definition, although it has a new one.
+    /// Whether an edit waits, so that the group keeps its present definition.
     pub(super) fn holds_edit(&self) -> bool {
         !matches!(self.edit.clearance(), None | Some(Clearance::Given | Clearance::Withdrawing))
             && self.goal() != Want::Stop
@@ -168,8 +169,9 @@ impl GroupState {
         self.resources.iter().any(|resource| resource.phase == ResourcePhase::StopFailed)
     }
 
-    /// The resource of this name that has a call open. After a daemon restart in the middle of a
-    /// change there are two, the old and the new, and only one is called at a time.
+    /// The position of the resource that has an open call and the same name as resource `i`. After
+    /// a daemon restart during an edit, the old and the new definition may share a name. Only one
+    /// of the two is called at a time.
     pub(super) fn busy(&self, i: usize) -> Option<usize> {
         let name = &self.resources[i].spec.id;
         self.resources.iter().position(|other| !other.is_idle() && other.spec.id == *name)

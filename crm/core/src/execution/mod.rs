@@ -1,11 +1,14 @@
-//! The executor brings this node's groups to their wanted state, resource by resource. It is
-//! level-triggered and local. It starts resources in order and stops them in reverse, without a
-//! round trip per step (I2).
+//! The executor brings this node's groups to their wanted state, resource by resource. It starts
+//! resources in order and stops them in reverse (I2), without asking the coordinator between steps.
 //!
-//! [`Executor`] keeps one state per group. After every input it asks `next_step` for the next step of
-//! each group until there is none; a step opens or cancels at most one agent operation. Nothing is
-//! taken for granted: a resource is `Unknown` until its agent has answered, and a group counts as
-//! stopped only when every resource is proved stopped and no operation could change that (H15).
+//! [`Executor`] keeps a `GroupState` for each group, and a `ResourceState` for each resource. After
+//! every input it takes steps until no group needs one. A step opens or cancels at most one call of
+//! an agent. A resource is `Unknown` until its agent has answered. A group counts as stopped only
+//! when every resource is proved stopped, and no open call could change that (H15).
+//!
+//! `executor/` is the interface, `steps/` begins the calls, and `outcome.rs` reads their results.
+//! `checks/`, `failures/` and `edits/` each handle one subject. `report.rs` turns the state into
+//! the node's report.
 
 mod checks;
 mod edits;
@@ -38,11 +41,11 @@ use crate::types::time::Time;
 /// The state that the node's record wants for a group here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Want {
-    /// Be running.
+    /// The group is to run.
     Run,
-    /// Be stopped.
+    /// The group is to be stopped.
     Stop,
-    /// Start and stop nothing, but keep checking. For a node without authority.
+    /// Nothing is started or stopped, but checks continue. Used while the node has no authority.
     Hold,
 }
 

@@ -19,14 +19,14 @@ use crate::types::time::Time;
 enum Answer {
     Running,
     NotRunning,
-    /// The agent, or something that it needs, is not on this node: it cannot have started anything.
+    /// The agent or one of its prerequisites is missing here, so it cannot have started anything.
     Missing,
     /// Neither running nor stopped. This never counts as stopped.
     Unclear,
 }
 
 impl GroupState {
-    /// An operation on a resource has ended; nothing of it is left over.
+    /// Applies the result of a call. No process of that call is left.
     pub(super) fn call_ended(
         &mut self,
         now: Time,
@@ -66,7 +66,8 @@ impl GroupState {
         self.update_frozen(now, i, outputs);
 
         let resource = &mut self.resources[i];
-        // The time of a check that has waited for the end of an outage belongs to that outage.
+        // A check that waited for the end of a freeze was slow because of the freeze. Its duration
+        // must not count towards a later outage.
         if is_good(result) && is_status && !was_frozen {
             resource.failure_time.check_passed(open.since, now);
         } else if is_good(result) {
@@ -108,7 +109,8 @@ impl GroupState {
                 }
                 return;
             }
-            // Its network has gone since the `status`, as in the middle of a restart.
+            // The address has lost its network since the `status`, as during a restart of the
+            // network.
             _ if in_place
                 && reported_fault(resource, result).is_some()
                 && is_ineligible(result) =>
@@ -125,9 +127,9 @@ impl GroupState {
                 resource.next_check = now;
                 return;
             }
-            // No agent, nothing started: there is nothing to stop, and nothing to stop it with.
+            // Without an agent nothing was started, and no stop is possible.
             OpOutcome::Missing => resource.set(ResourcePhase::Stopped, Some(reason.clone())),
-            // It may be half started: a stop follows.
+            // The resource may be half started, so a stop follows.
             _ => {
                 resource.set(ResourcePhase::Failed, Some(reason.clone()));
                 resource.response = FailureResponse::Recover;
@@ -137,8 +139,8 @@ impl GroupState {
         if open.cancelled {
             return;
         }
-        // The later resources must not run without their storage. A group of one has none to
-        // protect.
+        // `on_fail: ignore` does not apply to storage, because the later resources must not run
+        // without it. Nor does it apply to a group's only resource.
         let is_ignored = resource.spec.on_fail == OnFail::Ignore && !resource.spec.is_storage();
         match reported_fault(resource, result) {
             _ if is_ignored && self.resources.len() > 1 => {
@@ -298,7 +300,7 @@ impl GroupState {
             (Answer::Unclear, ResourcePhase::Running)
                 if resource.unclear.unclear_answers() == 0 =>
             {
-                // A single failed check moves nothing. Check once more.
+                // One failed check is not yet a failure, so check once more.
                 resource.unclear.count_unclear_answer();
                 resource.reason = Some(reason);
                 resource.next_check = now;
@@ -334,8 +336,9 @@ fn answer(outcome: OpOutcome, lacks_something: bool) -> Answer {
 }
 
 impl ResourceState {
-    /// Reads whether this node could serve the data from the attribute `eligible`: `yes`, `no`, or
-    /// anything else for unknown. The reason follows there, or is the reason of the call.
+    /// Reads the attribute `eligible`, which tells whether this node could serve the data. Its
+    /// first word is `yes` or `no`; any other means unknown. The reason is the rest of the
+    /// attribute, or else the reason of the call.
     fn read_eligibility(&mut self, result: &OpResult, failure: &str) {
         if !self.spec.observe_everywhere {
             self.eligible = None;

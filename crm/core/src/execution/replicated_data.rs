@@ -13,7 +13,7 @@ use crate::types::time::Time;
 use crm_collections::SortedMap;
 
 const PEERS: &str = "peers";
-/// It may be derived from secrets, so it is not shown with the other attributes.
+/// This attribute may be derived from secrets, so it is not shown with the others.
 pub(super) const SAME_SETTINGS: &str = "same_settings";
 /// Reports of hundreds of groups must stay small.
 const FINDINGS_MAX: usize = 8;
@@ -53,8 +53,8 @@ impl DataState {
         Some(DataFinding { resource: resource.clone(), level: FindingLevel::Risk, text })
     }
 
-    /// A host that is no node, such as the nameless peer of DRBD 8.4, may be any node that is not
-    /// listed.
+    /// The state of the copy on `node`. If no host name matches that node, the hosts that match no
+    /// node stand in for it, such as the nameless peer of DRBD 8.4.
     fn copy_on(&self, node: &NodeId, nodes: &[NodeId]) -> Option<PeerCopy> {
         let worst_of = |wanted: Option<&str>| {
             let node_of = |host: &str| crm_text::called(nodes.iter().map(NodeId::as_str), host);
@@ -191,8 +191,8 @@ impl GroupState {
             }
         }
 
-        // The worst resource counts. One that has not been checked yet may be that one. A frozen
-        // group confirms no copy, because its stop would hang.
+        // The worst state among the resources counts, and an unchecked resource could be the worst.
+        // A frozen group reports no copy as current, because its stop would hang.
         let reporting = || self.resources.iter().map(|it| &it.data).filter(|it| it.reports_peers());
         let mut replicated = self.resources.iter().filter(|it| it.spec.has_copies());
         report.discarded = replicated.clone().map(|it| it.data.discarded).min() == Some(true);

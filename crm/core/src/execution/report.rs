@@ -13,7 +13,7 @@ use crate::model::OnDiskError;
 use crate::rules::Rule;
 use crate::types::time::{Span, Time};
 
-/// The attribute by which an agent names them.
+/// The attribute by which an agent names the users of its resource that would make a stop fail.
 const IN_USE: &str = "in_use";
 
 impl GroupState {
@@ -27,7 +27,7 @@ impl GroupState {
         if self.resources.is_empty() && goal == Want::Run {
             return GroupPhase::Running;
         }
-        // It waits here for an external fault to end.
+        // The group keeps its place here while an external fault lasts.
         let waits = goal == Want::Run && self.external_fault().is_some();
         if self.resources.iter().all(|resource| self.is_down(resource)) {
             if self.is_rechecking() {
@@ -166,9 +166,9 @@ impl GroupState {
         Some(format!("{action} of {} is under way", busy.spec.id))
     }
 
-    /// Whether this node could run the group, as its agents say; `None` if none of them gives an
-    /// answer. The least favourable answer counts. For a resource with data, a missing answer
-    /// counts too.
+    /// Whether this node could run the group, according to its agents. `None` if no agent answers.
+    /// The least favourable answer counts. For a resource with data, a missing answer counts as
+    /// unknown.
     pub(super) fn eligibility(&self) -> Option<Eligibility> {
         if let Some(why) = self.external_fault() {
             return Some(Eligibility { eligible: Some(false), reason: why.to_owned() });
@@ -189,7 +189,7 @@ impl GroupState {
             None => 1,
             Some(true) => 2,
         });
-        // `on_disk_error: stay` holds as well while something of the group is started again.
+        // `on_disk_error: stay` also applies while a part of the group restarts.
         let stays = self.on_disk_error == OnDiskError::Stay
             && self.goal() == Want::Run
             && self.phase() == GroupPhase::Starting;
@@ -211,8 +211,7 @@ impl GroupState {
         statuses.collect()
     }
 
-    /// Whether all that ran before an edit still runs, while the appended resources come up. That
-    /// is no outage.
+    /// Whether only the resources that an edit has appended are not running yet. That is no outage.
     pub(super) fn is_only_extended(&self, phase: GroupPhase) -> bool {
         matches!(phase, GroupPhase::Starting | GroupPhase::Unknown)
             && self.goal() != Want::Stop
@@ -231,7 +230,7 @@ impl GroupState {
         if !self.holds_edit() {
             self.edit.end_extension();
         }
-        // Each new record holds a start up for a moment. It is still the same start.
+        // Each new record pauses a start for a moment, which must not be logged as a new start.
         if (self.announced, phase) == (GroupPhase::Starting, GroupPhase::Unknown) {
             return None;
         }
@@ -255,7 +254,7 @@ impl GroupState {
             (GroupPhase::Running, GroupPhase::Starting) if self.takes_edit() => {
                 EventData::GroupRestarting { group, by_operator: false }
             }
-            // It was reported when the restart was decided.
+            // The restart was logged when it was decided.
             (GroupPhase::Running, GroupPhase::Starting) => return None,
             (_, GroupPhase::Starting) => EventData::GroupStarting { group },
             (_, GroupPhase::Stopping) => EventData::GroupStopping { group },

@@ -34,13 +34,14 @@ const OVERDUE_AFTER: Span = Span::secs(30);
 
 #[derive(Clone, Debug, Hash)]
 pub(super) struct ResourceState {
-    /// The definition it was started with, so that the stop fits.
+    /// The definition by which the resource was started. Its stop must use the same one.
     pub(super) spec: Arc<Resource>,
     pub(super) phase: ResourcePhase,
-    /// Why it is not simply running or stopped.
+    /// Why the resource is neither simply running nor simply stopped.
     pub(super) reason: Option<String>,
     pub(super) attributes: SortedMap<String, String>,
-    /// From the last status, for resources that are observed everywhere.
+    /// Whether the resource could run here, by its last `status`. Set only with
+    /// `observe_everywhere`.
     pub(super) eligible: Option<Eligibility>,
     pub(super) data: DataState,
     /// At most one operation at a time.
@@ -50,12 +51,12 @@ pub(super) struct ResourceState {
     /// When the last status ended.
     pub(super) last_status_at: Option<Time>,
     pub(super) failure_time: FailureTime,
-    /// Events in a row that led to a status which found nothing new.
+    /// The number of consecutive events whose status check found nothing new.
     pub(super) false_alarms: u32,
     pub(super) unclear: UnclearStatus,
-    /// This daemon instance has tried to start it, or has seen it running.
+    /// This daemon instance has tried to start the resource, or has seen it running.
     pub(super) may_have_run: bool,
-    /// It was to be stopped because its status was unclear, and the stop was not possible either.
+    /// The status was unclear, and the stop that should have settled the matter has failed too.
     pub(super) unstoppable: bool,
     /// With phase `Failed`: how the failure is handled.
     pub(super) response: FailureResponse,
@@ -64,15 +65,17 @@ pub(super) struct ResourceState {
     pub(super) external_faults: ExternalFaults,
     pub(super) disk_suspicion: DiskSuspicion,
     pub(super) check: HealthCheck,
-    /// It runs, and its `start` is to be called again.
+    /// The resource runs, and needs another `start`: see `steps/repeat_start.rs`.
     pub(super) repeat_due: bool,
-    /// Its stop failed for a shortage on the machine, and is repeated when that is over.
+    /// The stop failed because the machine was short of memory or the like. It is repeated when the
+    /// shortage is over.
     pub(super) repeats_stop: bool,
-    /// How long systemd allows for its start and for its stop. Zero if that is not known.
+    /// systemd's own timeouts for the start and the stop of the unit. Zero if unknown.
     pub(super) unit_timeouts: [Span; 2],
     /// The value of [`INVOCATION`] in the last result.
     pub(super) invocation: Option<String>,
-    /// An edit has added it to the working group, and is withdrawn if it fails before this time.
+    /// An edit has added the resource to a working group. A failure before this time withdraws the
+    /// edit.
     pub(super) new_until: Option<Time>,
 }
 
@@ -85,11 +88,11 @@ pub(super) struct OpenCall {
     pub(super) timeout: Span,
     pub(super) purpose: Purpose,
     pub(super) cancelled: bool,
-    /// An event arrived while it was open, so another check follows.
+    /// An event arrived during the call, so the result may be outdated.
     pub(super) needs_another_check: bool,
-    /// It has been reported as overdue.
+    /// The call has been reported as overdue.
     pub(super) overdue: bool,
-    /// The last request that had arrived when it began.
+    /// The coordinator's last request for a check of the data, as known when the call began.
     pub(super) answers: Option<CheckRequest>,
 }
 
@@ -109,13 +112,14 @@ pub(super) enum Purpose {
 pub(super) enum FailureResponse {
     /// Not decided yet.
     Undecided,
-    /// Stop it, and start it again if the group is wanted.
+    /// The resource is stopped, and started again if the group is wanted.
     Recover,
-    /// Reported only; the resources after it stay as they are.
+    /// The failure is only reported. The later resources stay as they are.
     Ignore,
-    /// Only its health check fails, and neither a restart nor a move helps. It is left running.
+    /// Only the health check fails, and neither a restart nor a move helps. The resource is left
+    /// running.
     Tolerate,
-    /// Left as it is until the operator clears it. Nothing more is started.
+    /// The resource is left as it is until `crm clear`. Nothing more is started.
     Block,
 }
 
@@ -154,7 +158,7 @@ impl ResourceState {
         self.phase == ResourcePhase::Stopped
     }
 
-    /// Whether later resources may depend on it: it runs, or its failure is ignored.
+    /// Whether later resources may start: this one runs, or its failure needs no recovery.
     pub(super) fn is_up(&self) -> bool {
         match self.phase {
             ResourcePhase::Running => !self.awaits_check(),
@@ -168,7 +172,7 @@ impl ResourceState {
         }
     }
 
-    /// Whether it counts as running, but needs a `status` before anything is started on it.
+    /// Whether the resource counts as running, but needs a `status` before later resources start.
     pub(super) fn needs_confirmation(&self) -> bool {
         self.phase == ResourcePhase::Running && self.unclear.may_have_stopped()
     }
@@ -227,7 +231,7 @@ impl ResourceState {
             *timeout = millis.map_or(*timeout, |millis| Span::millis(millis.into()));
         }
         self.invocation = result.attributes.get(INVOCATION).map(|it| truncate_line(it));
-        // A volume has not thawed just because its agent hangs too.
+        // A volume whose agent hangs is probably still frozen, so that attribute is kept.
         let hangs = result.outcome == OpOutcome::TimedOut && self.spec.is_storage();
         let frozen = self.attributes.remove(FROZEN).filter(|_| hangs);
         self.attributes = result
@@ -241,8 +245,8 @@ impl ResourceState {
         self.attributes.extend(frozen.map(|why| (FROZEN.to_owned(), why)));
     }
 
-    /// Whether it has a failure that has not been handled yet, or an unclear result that a second
-    /// check confirmed.
+    /// Whether a failure awaits its [`FailureResponse`]. Two unclear answers in a row count as a
+    /// failure too.
     pub(super) fn has_unhandled_failure(&self) -> bool {
         match self.phase {
             ResourcePhase::Failed => self.response == FailureResponse::Undecided,
@@ -253,13 +257,13 @@ impl ResourceState {
 }
 
 impl OpenCall {
-    /// When it will be reported as overdue.
+    /// When the call will be reported as overdue.
     pub(super) fn overdue_at(&self) -> Option<Time> {
         (!self.overdue).then(|| self.since + self.timeout + OVERDUE_AFTER)
     }
 }
 
-/// The first bytes of a text, cut between characters, on one line.
+/// Limits a text to [`TEXT_BYTES_MAX`] bytes, and replaces its control characters with spaces.
 pub(super) fn truncate_line(text: &str) -> String {
     let mut end = text.len().min(TEXT_BYTES_MAX);
     while !text.is_char_boundary(end) {

@@ -1,5 +1,6 @@
-//! Results of `status` that say nothing against the resource: another program is restarting it, the
-//! machine is short of something, or an earlier resource has yet to create its interface.
+//! Excuses the results of `status` that are not the resource's fault: another program is restarting
+//! the resource, the machine is short of memory or the like, or an earlier resource has yet to
+//! create a network interface.
 
 use crate::data::operation::{Action, BUSY, MISSING_INTERFACE, OpOutcome, OpResult, SHORTAGE};
 use crate::data::status::ResourcePhase;
@@ -17,7 +18,7 @@ const ASK_AGAIN_AFTER: Span = Span::secs(1);
 const SHORTAGE_MAX: Span = Span::secs(300);
 
 impl GroupState {
-    /// Returns true if the result is dealt with, and is not to be judged.
+    /// Returns true if the result has been handled here, and must not count as a failure.
     pub(crate) fn excuse_status(
         &mut self,
         now: Time,
@@ -72,8 +73,9 @@ impl GroupState {
         true
     }
 
-    /// The result without its verdict on this node, if only an interface is missing that an earlier
-    /// resource may create. A start that has failed for the lack of it settles the question.
+    /// The result without the attribute `eligible`, if the resource only lacks an interface that an
+    /// earlier resource may create. The excuse ends once a start has failed for lack of that
+    /// interface.
     pub(crate) fn excuse_interface(&self, i: usize, result: &OpResult) -> Option<OpResult> {
         let name = result.attributes.get(MISSING_INTERFACE)?;
         let may_create = |earlier: &ResourceState| earlier.spec.may_create_interface(name);
@@ -89,7 +91,8 @@ impl GroupState {
 }
 
 impl ResourceState {
-    /// Whether systemd may be restarting it. An open status check waits for such a job.
+    /// Whether systemd may be restarting the resource. An open status check may be waiting for such
+    /// a job.
     pub(crate) fn may_be_busy(&self) -> bool {
         (self.unclear.is_excused() && self.attributes.contains_key(BUSY))
             || (self.spec.may_be_unit() && !self.is_idle())

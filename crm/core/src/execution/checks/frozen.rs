@@ -14,9 +14,9 @@ use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
 
-/// The attribute by which an agent reports it.
+/// The attribute by which an agent reports that its resource is frozen, and why.
 pub(crate) const FROZEN: &str = "frozen";
-/// For how long it has been so, if the agent knows that.
+/// The attribute with the duration of the freeze so far, if the agent knows it.
 const FROZEN_MS: &str = "frozen_ms";
 /// A shorter pause is normal, for example while DRBD's `fence-peer` handler runs.
 pub(crate) const TOLERATED_FREEZE: Span = Span::secs(2);
@@ -24,14 +24,14 @@ pub(crate) const TOLERATED_FREEZE: Span = Span::secs(2);
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Frozen {
     since: Time,
-    /// Set once it counts as an outage.
+    /// Set once the freeze counts as an outage.
     reason: Option<String>,
 }
 
 impl GroupState {
     /// Called whenever a call or a probe of resource `ended` has returned.
     pub(crate) fn update_frozen(&mut self, now: Time, ended: usize, outputs: &mut Outputs) {
-        // An external fault says more than the silence that it causes.
+        // An external fault is more informative than the silence that it causes.
         let has_external_fault = self.external_fault().is_some();
         let found = self.resources.iter().enumerate().find_map(|(i, it)| {
             let by_agent = it.frozen(now);
@@ -74,7 +74,7 @@ impl GroupState {
 }
 
 impl ResourceState {
-    /// Since when its agent knows it to be frozen, and why.
+    /// Since when the resource is frozen according to its agent, and why.
     fn frozen(&self, now: Time) -> Option<(Time, String)> {
         let reason =
             self.attributes.get(FROZEN).filter(|_| self.phase == ResourcePhase::Running)?;
@@ -83,7 +83,8 @@ impl ResourceState {
     }
 }
 
-/// The clients at the address of a frozen primary get no service either.
+/// Reports the followers of a frozen primary as frozen, because their clients get no service
+/// either.
 pub(crate) fn freeze_followers(
     groups: &mut SortedMap<GroupId, GroupState>,
     now: Time,

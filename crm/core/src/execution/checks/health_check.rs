@@ -31,9 +31,9 @@ const RESTART_SILENT_AFTER: Span = Span::secs(300);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Alternative {
     Available,
-    /// None can at present, and none has tried.
+    /// No other node can run the group at present, and none has tried.
     NotNow,
-    /// A move has not helped, or it is a service that cannot move.
+    /// A move has not helped, or the group stands for a service, which cannot move.
     Exhausted,
 }
 
@@ -42,20 +42,21 @@ pub(crate) struct HealthCheck {
     /// The check that the shell runs.
     running: Option<(CheckRun, Arc<Check>)>,
     health: Health,
-    /// It passes, but its last probe failed.
+    /// The check still passes, but its last probe failed.
     pub(crate) wavering: bool,
-    /// Since when those probes have got no answer.
+    /// Since when the probes of a wavering check have got no answer.
     silent_since: Option<Time>,
     /// The resource was started, and its check must pass by this time.
     first_pass_by: Option<Time>,
-    /// Its check has not passed since the start, but the addresses after it wait no longer.
+    /// The check has not passed since the start, but the addresses after the resource may start.
     releases_addresses: bool,
-    /// Another program has restarted it or an earlier resource. It has until then to pass again.
+    /// Another program has restarted this resource or an earlier one. The check must pass again by
+    /// this time.
     grace_until: Option<Time>,
     /// The resource counts as failed because of this check, and not because of its agent.
     pub(crate) caused_failure: bool,
-    /// An edit has changed it while the resource ran, and it has not passed since. So it is more
-    /// likely wrong than the resource.
+    /// An edit has changed the check while the resource ran, and the check has not passed since. A
+    /// failure is then more likely a mistake in the check than a fault of the resource.
     pub(crate) is_unproven: bool,
     /// Since when the resource is tolerated, and why.
     tolerated: Option<(Time, Alternative)>,
@@ -70,7 +71,7 @@ impl HealthCheck {
         self.running.as_ref().and(self.first_pass_by.or(self.grace_until))
     }
 
-    /// Whether it fails without any answer from the server.
+    /// Whether the check fails without any answer from the server.
     fn is_silent(&self) -> bool {
         matches!(
             self.health,
@@ -80,7 +81,7 @@ impl HealthCheck {
 }
 
 impl ResourceState {
-    /// The agent's `start` has succeeded.
+    /// Begins the wait for the first pass, after the agent's `start` has succeeded.
     pub(crate) fn await_check(&mut self, now: Time) {
         let by = now + self.spec.timeouts.start;
         self.check.is_unproven = false;
@@ -88,8 +89,11 @@ impl ResourceState {
         (self.check.releases_addresses, self.check.grace_until) = (false, None);
     }
 
-    /// Discards the probes so far, and gives the server as long to come up as after a start. A
-    /// series of quick restarts must not put the verdict off for ever, so only a wait `extends` that time.
+    /// Discards the probes so far, and gives the server as long to come up as after a start.
+    ///
+    /// A grace period that has already begun is renewed only with `extends`, which is set after a
+    /// wait for a busy unit. Otherwise a series of quick restarts would postpone the verdict for
+    /// ever.
     pub(crate) fn restart_health_check(&mut self, now: Time, extends: bool, outputs: &mut Outputs) {
         if self.phase == ResourcePhase::Running && self.spec.check.is_some() {
             self.check.stop(outputs);
@@ -98,7 +102,8 @@ impl ResourceState {
         }
     }
 
-    /// Whether its start is not complete yet. A failure that would be ignored is not waited for.
+    /// Whether the start still waits for the check's first pass. With `on_fail: ignore` it does not
+    /// wait.
     pub(crate) fn awaits_check(&self) -> bool {
         self.phase == ResourcePhase::Running
             && self.check.first_pass_by.is_some()
@@ -110,8 +115,8 @@ impl ResourceState {
         self.phase == ResourcePhase::Failed && self.response == FailureResponse::Tolerate
     }
 
-    /// Has a tolerated failure judged again if a restart or a move may help now. It needs no
-    /// deadline, because status checks continue.
+    /// Reopens a tolerated failure if a restart or a move may help now. No deadline is needed,
+    /// because status checks continue.
     fn review_tolerance(&mut self, now: Time, alternative: Alternative) {
         let Some((since, before)) = self.check.tolerated.filter(|_| self.is_tolerated()) else {
             return;
@@ -126,7 +131,7 @@ impl ResourceState {
         }
     }
 
-    /// Whether its check keeps a failed resource from counting as recovered.
+    /// Whether the health check keeps a failed resource from counting as recovered.
     pub(crate) fn is_held_down_by_check(&self) -> bool {
         self.check.running.is_some() && !self.check.health.is_passing()
     }
@@ -137,12 +142,12 @@ impl ResourceState {
         Some((since, format!("{} does not answer its check ({})", self.spec.id, check.probe)))
     }
 
-    /// Why it is not simply running or stopped.
+    /// Why the resource is neither simply running nor simply stopped.
     pub(crate) fn remark(&self) -> Option<String> {
         self.reason.clone().or_else(|| self.check_remark())
     }
 
-    /// What its check has to say, unless it passes or has only just begun.
+    /// Describes the state of the health check, unless the check passes or has only just begun.
     fn check_remark(&self) -> Option<String> {
         let (_, check) = self.check.running.as_ref()?;
         let (id, probe, health) = (&self.spec.id, &check.probe, &self.check.health);
@@ -158,8 +163,8 @@ impl ResourceState {
 }
 
 impl GroupState {
-    /// Whether the check of a resource should run now. It does not while it could fail through no
-    /// fault of the resource.
+    /// Whether the health check of a resource should run now. The check pauses while something
+    /// other than the resource could make it fail.
     fn is_checked(&self, i: usize, maintenance: bool) -> bool {
         let resource = &self.resources[i];
         let stays = resource.phase == ResourcePhase::Running
@@ -257,7 +262,8 @@ impl GroupState {
         outputs.event(EventData::ResourceFailed { group: self.id.clone(), resource: id, reason });
     }
 
-    /// A server that still answers with an error after a restart or a move may serve all but its health
+    /// Whether the addresses after a resource may start although its check fails. A server that
+    /// still answers with an error after a restart or a move may serve everything but its health
     /// page. Its clients should not lose the address for the whole start timeout as well.
     fn may_release_addresses(&self, i: usize) -> bool {
         let (resource, later) = (&self.resources[i], &self.resources[i + 1..]);

@@ -1,6 +1,6 @@
-//! A resource that does not answer is reported as frozen at once, but it has failed only when its
-//! silence has lasted too long. The time does not count while an earlier resource is the likely
-//! cause.
+//! Handles status checks that get no answer. The resource is reported as frozen at once, but fails
+//! only when its silence has lasted too long. The time does not count while an earlier resource is
+//! the likely cause.
 
 use super::frozen::FROZEN;
 use crate::data::operation::{Action, OpResult};
@@ -16,7 +16,8 @@ use crate::types::time::{Span, Time};
 const ASK_EVERY: Span = Span::secs(1);
 
 impl GroupState {
-    /// Notes whose silence has been excused until now. Call it before a result changes that.
+    /// Restarts the count of silence for each resource that is frozen, or that comes after a
+    /// stalled resource or an external fault. Call this before a result changes those conditions.
     pub(crate) fn excuse_silence(&mut self, now: Time) {
         let mut is_excused = false;
         for resource in &mut self.resources {
@@ -68,14 +69,15 @@ impl ResourceState {
         self.phase == ResourcePhase::Running && self.attributes.contains_key(FROZEN)
     }
 
-    /// Since when it has answered neither its agent nor its health check, and a text about that.
+    /// Since when the resource has left its agent or its health check unanswered, and a text for
+    /// the operator.
     pub(crate) fn unanswered(&self) -> Option<(Time, String)> {
         let by_agent = || Some((self.unclear.silence()?.since, self.reason.clone()?));
         let counts = self.phase == ResourcePhase::Running && self.spec.on_fail != OnFail::Ignore;
         counts.then(|| by_agent().or_else(|| self.unanswered_probe())).flatten()
     }
 
-    /// Whether the resources that depend on it may be waiting for it.
+    /// Whether later resources may be waiting for this one.
     pub(crate) fn is_stalled(&self) -> bool {
         self.is_frozen() || self.unclear.silence().is_some() || self.unanswered().is_some()
     }
@@ -86,7 +88,8 @@ impl ResourceState {
             || (self.is_frozen() && self.spec.is_storage())
     }
 
-    /// Whether an event, such as the exit of the server, waits behind a check that probably hangs.
+    /// Whether an event, such as the exit of the server, waits behind a status check that probably
+    /// hangs. That check is then cancelled.
     pub(crate) fn has_outdated_check(&self, now: Time) -> bool {
         let is_outdated = |it: &OpenCall| {
             it.action == Action::Status

@@ -1,4 +1,5 @@
-//! When `status` is due: at once when nothing is known or an event came, else every interval.
+//! Schedules `status`: at once if the state is unknown or an event has arrived, and otherwise once
+//! in each interval.
 
 use crate::data::operation::{OpResult, WATCHED};
 use crate::data::status::ResourcePhase;
@@ -12,8 +13,8 @@ use crate::types::time::{Span, Time};
 const INTERVAL_MIN: Span = Span::millis(100);
 /// The number of intervals between two polls of a resource whose watches report every change.
 pub(crate) const WATCHED_INTERVALS: u64 = 6;
-/// Checks after events that changed nothing back off up to `EVENT_GAP_MAX`, so that an agent whose
-/// `status` causes the event that it watches cannot spin (I10).
+/// The pause between the checks after events that changed nothing. It doubles up to
+/// `EVENT_GAP_MAX`, so that a `status` which triggers its own watch cannot loop (I10).
 const EVENT_GAP_FIRST: Span = Span::millis(10);
 const EVENT_GAP_MAX: Span = Span::secs(1);
 /// After this long without an event the next one is followed up at once again.
@@ -58,8 +59,8 @@ impl GroupState {
         (wanted && self.busy(i).is_none()).then_some(resource.next_check)
     }
 
-    /// A restart goes on when all its checks have ended. If two resources began new ones in turn,
-    /// that would never happen.
+    /// Whether the resource has stopped for a restart. The restart continues only when no check is
+    /// open, so two resources that began new checks in turn would delay it for ever.
     fn is_about_to_restart(&self, i: usize) -> bool {
         self.restarts_from().is_some_and(|from| i >= from && self.all_stopped_from(from))
     }
@@ -80,7 +81,8 @@ impl GroupState {
         }
     }
 
-    /// Whether that check is under way. Nothing is stopped before its end, so the order holds (I2).
+    /// Whether the checks of [`Self::recheck_if_unwanted`] are under way. Nothing is stopped before
+    /// all have ended, so that the stops are in order (I2).
     pub(crate) fn is_rechecking(&self) -> bool {
         let is_idle = self.want == Want::Stop && !self.retiring && self.restarts_from().is_none();
         is_idle && self.resources.iter().any(|resource| resource.unclear.may_have_started())
@@ -97,8 +99,8 @@ impl ResourceState {
         self.attributes.get(WATCHED).is_some_and(|value| value == "yes")
     }
 
-    /// A running resource was found healthy again. If its watches report every failure, the next
-    /// poll is only a safety net.
+    /// Postpones the next poll of a healthy resource if its watches report every failure. That poll
+    /// is then only a safety net.
     pub(crate) fn skip_polling_if_watched(&mut self, now: Time) {
         if self.is_watched() && self.spec.may_rest {
             self.next_check = now + self.interval() * WATCHED_INTERVALS;
@@ -135,13 +137,12 @@ impl ResourceState {
         self.next_check = now + Span(interval.0 / 1000 * part);
     }
 
-    /// Something about this resource changed while its start was under way, which has succeeded
-    /// since.
+    /// Schedules a check for an event that arrived during a successful start.
     pub(crate) fn note_event_during_start(&mut self, now: Time) {
         self.next_check = self.next_check.min(now + START_SETTLES);
     }
 
-    /// Something about this resource has changed, so check it at once.
+    /// Handles an event that reports a change of the resource, by checking it soon.
     pub(crate) fn note_event(&mut self, now: Time) {
         if self.unclear.unclear_answers() == 0 {
             // A check that is still open may have been hanging.

@@ -1,4 +1,4 @@
-//! R42: starts a group by the last definition that ran, while its edit waits.
+//! Starts a group by the last definition that ran, while its edit waits (R42).
 //!
 //! The group is then in the same state as on its previous owner: it works, and the edit goes ahead
 //! as soon as its checks pass on this node.
@@ -24,21 +24,25 @@ pub(crate) struct Fallback {
 /// the coordinator may then give its old resources to other groups (I1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 enum Stage {
+    /// The group has not started under its present grant.
     #[default]
     Possible,
+    /// The group is starting by the earlier definition.
     Starting,
+    /// The group has started by one of the definitions, or the earlier one has failed.
     Over,
 }
 
 impl Fallback {
-    /// The edit is not checked meanwhile, because its checks may need the group's storage.
+    /// Whether the group is starting by the earlier definition. The checks of the edit wait
+    /// meanwhile, because they may need the group's storage.
     pub(crate) fn is_starting(&self) -> bool {
         self.stage == Stage::Starting
     }
 }
 
 impl GroupState {
-    /// Whether it is still open by which definition the group starts.
+    /// Whether the choice between the new and the earlier definition has yet to be made.
     pub(crate) fn awaits_fallback(&self) -> bool {
         self.fallback.definition.is_some()
             && self.fallback.stage == Stage::Possible

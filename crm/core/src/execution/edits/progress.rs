@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Edit {
-    /// It waits until the resources that it replaces are down.
+    /// The edit that waits until the resources which it replaces have stopped.
     incoming: Option<Incoming>,
-    /// The definition that an earlier daemon instance may have left running, until all is checked.
+    /// The definition that an earlier daemon instance may have left running. It is kept until every
+    /// resource has been checked.
     earlier: Option<Arc<Group>>,
-    /// The number of resources that ran when an edit appended others, until those run too.
+    /// The number of resources that were running when an edit appended others. It is kept until the
+    /// appended ones run too.
     extended_from: Option<usize>,
-    /// The incoming edit has found the group working.
+    /// The group was working when the incoming edit arrived, so there is a state to return to.
     may_be_withdrawn: bool,
-    /// Why the resources that it adds were taken back.
+    /// Why the resources that the edit adds were taken back.
     withdrawal: Option<String>,
 }
 
@@ -30,11 +32,13 @@ pub(crate) struct Incoming {
 pub(crate) enum Clearance {
     /// It is not known yet whether the group works.
     Undecided,
+    /// The group works, so the edit waits until its readiness checks pass.
     Awaited,
+    /// The resources that the edit replaces may stop.
     Given,
-    /// A resource that it adds has failed, and the added ones are stopping.
+    /// An added resource has failed, and all added resources are stopping.
     Withdrawing,
-    /// The group runs without them.
+    /// The group runs without the added resources, until `crm clear` or another edit.
     Withdrawn,
 }
 

@@ -19,11 +19,12 @@ use crate::types::time::Time;
 use std::sync::Arc;
 
 impl GroupState {
-    /// Takes a new definition, now as far as possible, the rest when it may (see [`Self::finish_restart`]).
+    /// Takes a new definition. Changes that need no restart apply at once, and the others wait for
+    /// [`Self::finish_restart`].
     pub(crate) fn define(&mut self, now: Time, group: &Group, outputs: &mut Outputs) {
         let is_changed = !self.definition().eq(&group.resources);
         if is_changed {
-            // Failures end with the definition that had them.
+            // Failures of the old definition do not count against the new one.
             outputs.failures.retain(|it| it.group != self.id || !it.kind.ends_with_definition());
             (self.gave_up, self.retry) = (None, Backoff::default());
             self.restarted.clear();
@@ -144,11 +145,13 @@ impl GroupState {
         self.recheck_kept(now, incoming.from, &old, outputs);
     }
 
-    /// I2: a stopped resource may be the same thing as a kept one, under another definition or
-    /// name. For example, a mount with other options is the same mount. So the executor checks each
-    /// kept resource before it starts anything on it. Finding it stopped is no failure if the
-    /// definitions show that it was stopped this way. A `status` call that is already open does not
-    /// count.
+    /// Checks the kept resources again after an edit has stopped others, so that nothing starts on
+    /// top of a stopped resource (I2).
+    ///
+    /// A stopped resource may be the same object as a kept one, under another definition or name.
+    /// For example, a mount with other options is the same mount. If the definitions show such a
+    /// match, it is no failure to find the kept resource stopped. An open `status` is cancelled,
+    /// because it may have begun before the stop.
     fn recheck_kept(
         &mut self,
         now: Time,

@@ -46,7 +46,8 @@ pub(crate) struct EditRules {
 }
 
 impl EditRules {
-    /// A service is protected by its rollout instead (R35).
+    /// Whether an edit of this group must pass the agents' readiness checks. A service is protected
+    /// by its rollout instead (R35).
     pub(crate) fn protects(&self, id: &GroupId) -> bool {
         self.asks_agents
             && !self.is_forced
@@ -107,7 +108,7 @@ impl Validation {
     fn begin(&mut self, planned: Option<Planned>) {
         let is_due = planned.as_ref().is_some_and(|(_, resources)| !resources.is_empty());
         let keeps_refusal = match (self.restart(), planned.as_ref().map(|it| it.0)) {
-            // It stays in the report until the next restart, so that the operator sees it.
+            // The refusal stays in the report until the next restart, so that the operator sees it.
             (Some(Restart::Counter(_) | Restart::Step(_)), None) => true,
             // The edit still waits for the same reason.
             (Some(Restart::Counter(_)), Some(Restart::Edit))
@@ -154,8 +155,8 @@ impl GroupState {
         }
     }
 
-    /// An edit waits only for a group that works. Otherwise there is nothing to lose, and the edit may
-    /// be the repair.
+    /// Decides whether the incoming edit must wait for its checks. Only a working group is worth
+    /// protecting: otherwise nothing can be lost, and the edit may be the repair.
     fn examine_edit(&mut self, rules: &EditRules) {
         let is_known = |resource: &ResourceState| resource.phase != ResourcePhase::Unknown;
         if self.resources.iter().all(is_known) {

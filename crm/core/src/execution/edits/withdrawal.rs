@@ -1,5 +1,5 @@
-//! If a resource fails that an edit has just added to a working group, the group goes on without
-//! the added resources. The edit then waits, as after a failed readiness check.
+//! Withdraws an edit if a resource that it has just added to a working group fails. The group runs
+//! on without the added resources, and the edit waits as after a failed readiness check.
 
 use super::progress::{Clearance, Incoming};
 use crate::data::packet::GroupPhase;
@@ -46,7 +46,7 @@ impl GroupState {
             return self.edit.clearance() == Some(Clearance::Withdrawing);
         }
 
-        // Those of an earlier edit stay.
+        // Resources that an earlier edit has added are kept.
         for resource in &mut self.resources {
             resource.new_until.take_if(|it| *it != until);
         }
@@ -72,7 +72,7 @@ impl GroupState {
         names.filter(|id| self.resources.iter().all(|it| it.spec.id != *id)).collect()
     }
 
-    /// The new resources have stopped.
+    /// Forgets the added resources, once they have stopped.
     pub(crate) fn end_withdrawal(&mut self, outputs: &mut Outputs) {
         for new in self.resources.extract_if(.., |it| it.new_until.is_some()) {
             outputs.unwatch(&self.id, &new.spec.id);

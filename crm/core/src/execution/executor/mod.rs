@@ -26,13 +26,13 @@ use crate::types::time::Time;
 use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
-/// Works on every group of this node. Drain [`Executor::poll_output`] after each call that takes
-/// the time; nothing else hands out work.
+/// Runs the groups of this node. Call [`Executor::poll_output`] until it returns `None`, after each
+/// method that takes the time.
 #[derive(Clone, Debug)]
 pub struct Executor {
     groups: SortedMap<GroupId, GroupState>,
-    /// Those of them that stand for a service with `kind: everywhere`. They are left out of all
-    /// that is about grants.
+    /// The groups that stand for a service with `kind: everywhere`. These need no grant, and are
+    /// left out of the reports about groups.
     services: SortedSet<GroupId>,
     outputs: Outputs,
     /// The whole cluster is in maintenance. A new group begins with this setting.
@@ -50,9 +50,10 @@ hash_by!(Executor: groups outputs maintenance since_boot counters;
     without services edit_rules deadline);
 
 impl Executor {
-    /// An executor without groups. `since_boot` marks the first daemon instance since the boot. Only
-    /// crm starts the resources that it manages (AS6), so one that this instance has not started is
-    /// not running, even if its agent can neither check nor stop it.
+    /// An executor without groups. `since_boot` marks the first daemon instance since the boot.
+    ///
+    /// Only crm starts the resources that it manages (AS6). So after a boot, a resource that this
+    /// instance has not started counts as stopped if its agent can neither check nor stop it.
     #[must_use]
     pub fn new(since_boot: bool) -> Executor {
         Executor {
@@ -103,7 +104,8 @@ impl Executor {
         self.edit_rules.is_forced = is_forced;
     }
 
-    /// A removed group keeps running if an added one has the same resources and finds them.
+    /// Treats a removed group as renamed if an added group has the same resources, and their agents
+    /// will find them under the new name. The resources then keep running.
     fn rename_groups(&mut self, now: Time, cluster: &Cluster) {
         let configured: SortedSet<&GroupId> = cluster.all_groups().map(|group| &group.id).collect();
         let mut removed =
@@ -139,7 +141,8 @@ impl Executor {
         }
     }
 
-    /// Returns whether that is a change. It takes effect with the next [`Executor::apply`].
+    /// Sets whether another node could run the group, and returns whether the value has changed.
+    /// The value takes effect with the next [`Executor::apply`].
     pub(crate) fn set_alternative(&mut self, group: &GroupId, new: Alternative) -> bool {
         self.groups
             .get_mut(group)
@@ -181,7 +184,8 @@ impl Executor {
         }
     }
 
-    /// Forgets failures and restarts of one group or all: tries again, a failed stop included.
+    /// Forgets the failures and restarts of one group, or of all, and tries again. A failed stop is
+    /// repeated too.
     pub fn clear(&mut self, now: Time, group: Option<&GroupId>) {
         for (id, state) in &mut self.groups {
             if group.is_none_or(|wanted| wanted == id) {
@@ -192,8 +196,7 @@ impl Executor {
         self.settle(now);
     }
 
-    /// Has the running addresses of these groups announced again, as soon as this node may start
-    /// them.
+    /// Announces the running addresses of these groups again, as soon as this node may start them.
     pub fn announce<'a>(&mut self, now: Time, groups: impl IntoIterator<Item = &'a GroupId>) {
         for id in groups {
             if let Some(group) = self.groups.get_mut(id) {
@@ -245,7 +248,7 @@ impl Executor {
         self.groups.get_mut(group)?.resources.iter_mut().find(|resource| resource.spec.id == *id)
     }
 
-    /// The deadline has come, or may have.
+    /// Takes the steps that have become due. A call before the deadline is harmless.
     pub fn wake(&mut self, now: Time) {
         self.settle(now);
     }
@@ -316,7 +319,7 @@ impl Executor {
     /// Carries out step after step until no group needs one.
     fn settle(&mut self, now: Time) {
         if review_order(&mut self.groups) {
-            // The log says that a base runs before it says that its dependents start.
+            // Log that a base runs before logging that its dependents start.
             let running = self.groups.values_mut().filter(|it| it.phase() == GroupPhase::Running);
             running.filter_map(|it| it.announce(now)).for_each(|it| self.outputs.event(it));
         }

@@ -15,7 +15,7 @@ impl Executor {
         self.groups.get(group).is_some_and(|it| it.takes_connections())
     }
 
-    /// Whether there are addresses, and each one's agent says that it cannot work on this node.
+    /// Whether the groups have addresses, and none of those can work on this node.
     pub(crate) fn can_use_no_address(&self) -> bool {
         let resources = self.groups.values().flat_map(|group| &group.resources);
         let addresses = resources.filter(|it| it.spec.is_like_an_address());
@@ -40,8 +40,8 @@ impl Executor {
         self.services.iter().filter_map(health).collect()
     }
 
-    /// R34: the services that may not start yet, because a removed service of the same agent is
-    /// stopping. It may be the same program.
+    /// The services that may not start yet, because a removed service of the same agent is still
+    /// stopping. Both may be the same program (R34).
     pub(crate) fn services_awaiting_a_stop(
         &self,
         is_removed: impl Fn(&GroupId) -> bool,
@@ -79,7 +79,7 @@ impl Executor {
         self.groups.get(group).map_or(GroupPhase::Unknown, GroupState::phase)
     }
 
-    /// Every group, those that are still to be stopped and forgotten included.
+    /// The report of every group, including removed groups that have yet to stop.
     #[must_use]
     pub fn reports(&self) -> SortedMap<GroupId, GroupReport> {
         self.placed_groups().map(|(id, group)| (id.clone(), group.report())).collect()
@@ -99,7 +99,7 @@ impl Executor {
         group.is_some_and(|group| group.gave_up.is_some() || group.external_fault().is_some())
     }
 
-    /// In the group's order.
+    /// The status of each resource, in the group's order.
     #[must_use]
     pub fn resources(&self, group: &GroupId) -> Vec<ResourceStatus> {
         self.groups.get(group).map(GroupState::statuses).unwrap_or_default()
@@ -136,7 +136,8 @@ impl Executor {
             }
 
             let nodes: Vec<NodeId> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
-            // A later edit may allow any node that has a copy, so its copy needs a mark too.
+            // A later edit may let the group run on any node that has a copy, so such a copy needs
+            // a stale mark too.
             let has_copy = |node| spec.may_run_on(node) || group.has_copy_on(node, &nodes);
             let candidates = nodes.iter().filter(|node| *node != own && has_copy(node));
             let data = group.data_report(&nodes, candidates.cloned());

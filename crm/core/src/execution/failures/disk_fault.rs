@@ -12,11 +12,14 @@ const READS_DISK: &str = "reads_disk";
 /// Whether a disk is the cause of a later resource's failure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum DiskSuspicion {
+    /// No later resource has an unhandled failure, or the agent cannot read the disk.
     #[default]
     None,
-    /// The first check that ends at this time or later will tell.
+    /// The disk is being checked. The first check that ends at or after this time decides.
     Checking(Time),
+    /// The disk does not answer, so the later resources are left alone.
     Confirmed,
+    /// The disk answers, so the failure is handled as usual.
     Cleared,
 }
 

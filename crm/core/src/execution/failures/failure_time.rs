@@ -16,7 +16,8 @@ impl FailureTime {
         self.check_passed(at, at);
     }
 
-    /// Only its beginning counts: a server can fail after it has given the decisive answer.
+    /// Notes a good check. Only its beginning counts, because a server can fail right after its
+    /// answer.
     pub(crate) fn check_passed(&mut self, began: Time, ended: Time) {
         let check_took = ended.since(began);
         *self = FailureTime { worked_until: Some(began), check_took, failed_by: None };
@@ -32,16 +33,16 @@ impl FailureTime {
         self.failed_by.get_or_insert(began);
     }
 
-    /// The middle of that time, because the failure can have begun anywhere in it.
+    /// The midpoint between the last good sign and the first bad one.
     pub(crate) fn estimate(&self) -> Option<Time> {
         let worked_until = self.worked_until?;
         let unknown = self.failed_by.map_or(Span::ZERO, |at| at.since(worked_until));
         Some(worked_until + Span(unknown.0 / 2))
     }
 
-    /// The same for a hang. One that begins during a check can let it pass, but only slowly. So the
-    /// whole time of the last good check counts as part of the hang. `None` if a check before the
-    /// first unanswered one has failed in another way, because the resource did not hang then.
+    /// Like [`Self::estimate`], for a hang. A hang that begins during a check may only slow that
+    /// check down, so the whole last good check counts as part of the hang. `None` if another kind
+    /// of failure came before the first unanswered check, because the resource did not hang then.
     pub(crate) fn estimate_hang(&self, unanswered_since: Time) -> Option<Time> {
         let worked_until = self.worked_until?;
         let failed_by = self.failed_by.filter(|at| *at >= unanswered_since)?;

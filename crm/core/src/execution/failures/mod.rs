@@ -1,4 +1,7 @@
-//! Handles the failures of resources.
+//! Decides what happens to a failed resource.
+//!
+//! `recovery` has the ordinary case: restart in place, then give the group up. `external_fault` and
+//! `disk_fault` have the cases in which a restart would not help.
 
 pub(super) mod disk_fault;
 pub(super) mod external_fault;

@@ -74,8 +74,8 @@ impl GroupState {
             (on_fail, _) => on_fail,
         };
         resource.set(ResourcePhase::Failed, Some(reason.clone()));
-        // With nowhere to go, one more restart costs less than a stop. If the check still fails after
-        // it, the resource is left running.
+        // If no other node could run the group, one more restart costs less than a stop. If the
+        // health check still fails afterwards, the resource is left running.
         let must_stay = self.alternative != Alternative::Available
             && std::mem::take(&mut resource.check.caused_failure);
         match on_fail {
@@ -105,7 +105,7 @@ impl GroupState {
             OnFail::Ignore => resource.response = FailureResponse::Ignore,
             OnFail::Block => {
                 resource.response = FailureResponse::Block;
-                // Put it in the record, so that `crm clear` has something to clear.
+                // Report the failure, so that the record has an entry for `crm clear` to remove.
                 outputs.failure(&self.id, &id, FailureKind::Block, &reason);
                 outputs.event(EventData::GroupBlocked {
                     group: self.id.clone(),
@@ -193,9 +193,10 @@ impl ResourceState {
                 self.phase = ResourcePhase::Failed;
                 self.response = FailureResponse::Recover;
             }
-            // Failures also expire by themselves, which must not interrupt it.
+            // This function also runs when a failure expires, which must not restart a tolerated
+            // resource.
             ResourcePhase::Failed if self.is_tolerated() => {}
-            // It was blocked or ignored so far, and the operator wants it retried.
+            // The failure was blocked or ignored so far, and the operator wants another try.
             ResourcePhase::Failed => self.response = FailureResponse::Recover,
             ResourcePhase::Unknown => self.next_check = now,
             _ => {}

@@ -45,7 +45,7 @@ impl GroupState {
         }
         self.update_checks(now, self.maintenance, outputs);
 
-        // Only now, so that a start or a stop of the resource goes first.
+        // Validation begins last, so that a start or a stop of the resource goes first.
         self.review_validation(now, counters, rules);
         self.review_planned_stop(now, rules, outputs);
         self.begin_validation(now, rules, outputs);

@@ -13,24 +13,28 @@ use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
 
-/// What the record says about the groups that a granted group is ordered against.
+/// The groups that a granted group is ordered against, according to the record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Ties {
-    /// The groups on this node that it starts after.
+    /// The groups on this node that this group starts after.
     pub(crate) bases: Vec<GroupId>,
-    /// The groups that require it and may run.
+    /// The groups that require this group, and may be running.
     pub(crate) dependents: Vec<(GroupId, Dependent)>,
-    /// How long they can take to stop. The base waits no longer, unless one has failed to stop.
+    /// How long the dependents can take to stop. The base waits no longer, unless a stop has
+    /// failed.
     pub(crate) longest_wait: Span,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Dependent {
+    /// The dependent is on this node, so the executor knows its phase.
     Here,
+    /// The dependent runs on another node, where the coordinator has to stop it.
     RunsElsewhere,
-    /// This does not delay a start, because the stop may need the base to be back.
+    /// The dependent is stopping on another node. That does not delay a start of the base, because
+    /// the stop may need the base.
     StopsElsewhere,
-    /// Its stop has failed. This does not delay a start either.
+    /// The dependent has failed to stop on another node. That does not delay a start either.
     StuckElsewhere,
 }
 
@@ -58,13 +62,11 @@ struct Others {
 enum Wait {
     #[default]
     No,
-    /// `stops`: the step that waits is a stop.
-    Until {
-        end: Time,
-        stops: bool,
-    },
+    /// A step waits until `end` at most. `stops` is true if that step is a stop.
+    Until { end: Time, stops: bool },
     /// A stop waits without a limit, because a dependent has failed to stop.
     ForStuck,
+    /// The dependents have taken too long, and the base goes ahead.
     Expired,
 }
 
@@ -136,16 +138,16 @@ impl GroupState {
         })
     }
 
-    /// Whether others may start on it. They do not wait for appended resources that wait for a
-    /// handover (R34), which can take as long as another group's maintenance.
+    /// Whether dependents may start on this group. They do not wait for appended resources that
+    /// await a handover (R34), because a handover can take as long as another group's maintenance.
     fn serves(&self) -> bool {
         let phase = self.phase();
         phase == GroupPhase::Running
             || (self.goal() == Want::Hold && !self.maintenance && self.is_only_extended(phase))
     }
 
-    /// Whether the step is a stop, if it concerns the dependents at all. A resource that is appended, or
-    /// put back in place, takes nothing from them.
+    /// `Some(true)` for a stop, `Some(false)` for a start, and `None` if the step does not affect
+    /// the dependents. A resource that is appended, or restored in place, does not affect them.
     fn interrupts(&self, step: Step) -> Option<bool> {
         let (i, stops) = match step {
             Step::Stop(i) => (i, true),

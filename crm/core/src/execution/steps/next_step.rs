@@ -21,11 +21,11 @@ pub(crate) enum Step {
     Check(usize),
     /// Kill the operation that is open.
     Cancel(usize),
-    /// The same, to make way for a start. While that start has to wait, so does this step.
+    /// Like `Cancel`, to make way for a start. This step waits as long as that start would.
     CancelForStart(usize),
     /// Decide how to handle a failure.
     HandleFailure(usize),
-    /// Everything that had to go down once is down: take the new definition, count the restart.
+    /// All resources that had to stop have stopped: install the edit, and count the restart.
     FinishRestart,
 }
 
@@ -53,12 +53,12 @@ pub(crate) fn act(group: &GroupState) -> Option<Step> {
     match next_change(&group.orders(), &group.present()) {
         Change::Wait => None,
         Change::Stop => stop_highest(group, 0).or_else(|| {
-            // A check that ends after another group has started the same thing would find it
-            // running here.
+            // Cancel the open checks. Another group may start the same object meanwhile, and a late
+            // check would then find it running here.
             cancel_checks(group, if group.retiring { 0 } else { restarts_from? })
         }),
-        // Resources that must go down anyway are stopped, not judged. The others are judged
-        // afterwards.
+        // The resources from `from` on stop anyway, so their failures are not handled. Failures of
+        // the others are handled afterwards.
         Change::Restart { from } => {
             stop_highest(group, from).or_else(|| cancel_checks(group, from))
         }
@@ -77,8 +77,8 @@ fn first_unhandled_failure(group: &GroupState) -> Option<usize> {
     unexcused.position(ResourceState::has_unhandled_failure)
 }
 
-/// Starts the lowest resource that does not run, once everything after it is down (I2). A resource
-/// that is put back in place leaves the rest running.
+/// Starts the first resource that does not run, once all later ones have stopped (I2). A resource
+/// that is restored in place leaves the later ones running.
 fn start_lowest(group: &GroupState, change: Change) -> Option<Step> {
     let resources = &group.resources;
     // A later resource that has not been checked may be running.
@@ -108,7 +108,8 @@ fn start_lowest(group: &GroupState, change: Change) -> Option<Step> {
 
 /// Starts a resource, unless something prevents that.
 fn start(group: &GroupState, i: usize) -> Option<Step> {
-    // I2: an earlier resource whose last check was unclear is checked again first.
+    // An earlier resource whose last check was unclear is checked again first, to keep the order
+    // (I2).
     let is_unsettled = |r: &ResourceState| r.needs_confirmation() || r.is_changing();
     if group.resources[i].external_fault().is_some()
         || group.resources[..i].iter().any(is_unsettled)

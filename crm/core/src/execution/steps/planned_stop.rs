@@ -1,5 +1,5 @@
-//! What a group does before a planned stop: it is prepared while it serves, and drained after its
-//! `before_stop` hook. A failure ends both at once (R43).
+//! Prepares and drains a group for a planned stop (R43). The group is prepared while it serves, and
+//! drained after its `before_stop` hook. A failure cancels both steps at once.
 
 use super::next_step::Step;
 use crate::data::operation::{Action, DataFacts, OpOutcome, OpResult, Operation, RoleOrder};
@@ -64,7 +64,7 @@ impl GroupState {
         self.data_facts.stage.filter(|_| self.planned.is_orderly && !self.maintenance)
     }
 
-    /// What the agents are told in a stop.
+    /// Whether the agents are told that their stop is planned.
     pub(crate) fn is_stop_planned(&self) -> bool {
         self.planned.is_orderly
             && (self.data_facts.stage == Some(MoveStage::Stopping)
@@ -80,7 +80,8 @@ impl GroupState {
             && (!has_begun_to_prepare || open.is_some())
     }
 
-    /// Whether its planned stop only waits so far: for its own drain, or for its followers.
+    /// Whether the planned stop could still be called off, because it has only waited so far: for
+    /// the drain, or for the followers.
     pub(crate) fn can_resume(&self) -> bool {
         let waits = self.planned.is_draining() || self.order.waits();
         waits && self.stage() == Some(MoveStage::Stopping) && self.is_serving()

@@ -1,8 +1,9 @@
 //! Calls `start` again for a resource that runs, while the rest of its group keeps running.
 //!
-//! An address needs that to be announced again, or when its `status` asks for it. The group's hooks
-//! need it after an address has returned, because the kernel has dropped what they had set up on
-//! it. If such a call fails, the resource has not: its next `status` decides.
+//! An address needs such a call to be announced again, or when its `status` asks for a repair. The
+//! group's hooks need one after an address has returned, because the kernel has dropped what they
+//! had set up on the address. If the call fails, the next `status` decides whether the resource has
+//! failed.
 
 use super::next_step::Step;
 use crate::data::operation::{Action, OpOutcome, OpResult};
@@ -48,7 +49,7 @@ impl GroupState {
         }
     }
 
-    /// After a `status` that found the resource running.
+    /// Schedules a repeated start if the `status` of a running address asks for a repair.
     pub(crate) fn note_repair(&mut self, i: usize, result: &OpResult, outputs: &mut Outputs) {
         let resource = &mut self.resources[i];
         let Some(why) = result.attributes.get(REPAIR) else { return };
