@@ -32,7 +32,7 @@ impl Authority {
         self.lease_until
     }
 
-    /// The same, unless the node has stalled since the last renewal.
+    /// Like [`Self::lease_until`], but `None` if the node has stalled since the last renewal.
     pub(super) fn trusted_lease_until(&self) -> Option<Time> {
         self.lease_until.filter(|_| !self.lease_in_doubt)
     }
@@ -58,8 +58,8 @@ impl Authority {
         self.lease_until = self.lease_until.map(|until| until.min(latest));
     }
 
-    /// A coordinator that steps down keeps the rest of its own lease, and of one from before a
-    /// stall.
+    /// A coordinator that steps down keeps the rest of its own lease, including a lease from before
+    /// a stall.
     pub(super) fn keep_own_lease(&mut self, until: Option<Time>) {
         self.lease_until = self.doubted_lease_until().max(until);
         self.lease_in_doubt &= until.is_none();

@@ -42,7 +42,7 @@ pub(crate) struct Proposal {
     accepted: SortedSet<NodeId>,
     /// The commands that this record carries out, each with its reply.
     replies: Vec<(Origin, String)>,
-    /// It differs from the record before in nothing that fencing depends on.
+    /// The record differs from its predecessor in nothing that fencing depends on.
     fences_alike: bool,
 }
 
@@ -323,9 +323,9 @@ impl Consensus {
         out.push(Effect::CancelFencing);
     }
 
-    /// H26: if a reachable voter is in a higher epoch, stands in a still higher one and leaves the
-    /// groups running. A side that an operator has let go on is not outbid (R37). Returns whether
-    /// this term has ended.
+    /// If a reachable voter is in a higher epoch, this coordinator stands in a still higher one and
+    /// leaves the groups running (H26). A side that continues by an operator's override is not
+    /// outbid (R37). Returns whether this term has ended.
     pub(crate) fn outbid_higher_epoch(
         &mut self,
         env: &Env,
@@ -385,8 +385,8 @@ impl View<'_> {
         let counts = record.voters != record.old_voters && record.old_voters.contains_key(to);
 
         // Another coordinator may have been elected meanwhile, and may have proved an earlier
-        // instance of that node dead. It would have had a majority, and asked for the proof, before
-        // the current instance started.
+        // instance of that node dead. Such a coordinator would have had its majority, and asked for
+        // the proof, before the node's current instance started.
         let followed = self.followed_at().is_some_and(|at| at >= peer.run_since);
         if Rule::AuthorityIsConfirmed.holds() && !followed {
             return true;

@@ -24,8 +24,9 @@ const SLOW: Span = Span::secs(5);
 /// A write that takes longer has failed. A guest of VMware waits this long for its storage.
 const STUCK: Span = Span::secs(180);
 
-/// The same on a node that runs no group, and for whose vote the others wait. Their groups may be
-/// frozen meanwhile. It exceeds the kernel's timeout for one command (30 s on most systems).
+/// The shorter limit for a node that runs no group, and whose vote the other nodes wait for. Their
+/// groups may be frozen meanwhile. The limit exceeds the kernel's timeout for one command (30 s on
+/// most systems).
 const STUCK_IF_AWAITED: Span = Span::secs(40);
 
 /// How long a coordinator that has stepped down leaves the elections to the others.
@@ -102,8 +103,8 @@ impl Consensus {
 }
 
 impl View<'_> {
-    /// How long a write may hang. It is shorter only if giving this node up stops no group, and
-    /// lets a peer go on whose own disk has completed the write.
+    /// How long a write may hang. The shorter limit applies only if the exit of this daemon stops
+    /// no group, and unblocks a peer whose own disk has completed the write.
     fn store_limit(self) -> Span {
         let own = self.durable();
         let awaits_vote = |beat: &Heartbeat| {

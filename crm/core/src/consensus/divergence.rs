@@ -21,8 +21,9 @@ use crate::rules::Rule;
 use crate::types::id::{Epoch, GroupId, NodeId, Stamp};
 
 impl Consensus {
-    /// Whether this node must not take a record that is newer than its own. It gives way if the
-    /// record is of another history, and stops giving way if the record continues its own.
+    /// Whether this node must refuse a record that is newer than its own. If the record is of
+    /// another history, the node gives way. If the record continues the node's own history, the
+    /// node stops giving way.
     pub(super) fn refuses_history(
         &mut self,
         env: &Env,
@@ -74,8 +75,8 @@ impl Consensus {
             return;
         }
 
-        // H36: such a group also runs twice after an ordinary split. But no quorum takes it from the
-        // only voter.
+        // A group that moves on silence also runs twice after an ordinary split (H36). But no
+        // quorum can have taken such a group from the only voter.
         let moved_on_silence = |id: &GroupId| {
             cluster.fencing == Fencing::None
                 && !self.votes_alone(env)
@@ -165,12 +166,12 @@ impl View<'_> {
             || (newer.descends_from(committed) && !self.may_lack_changes(newer, committed.0))
     }
 
-    /// The history of `newer` may be too short to show this node's last change, or may leave it
-    /// out. That change can be committed without this node knowing. Then only the voters can show
-    /// that nothing is lost.
+    /// Whether `newer` may lack a committed change of this node. The history of `newer` may be too
+    /// short to show this node's last change, or may omit it. That change may have been committed
+    /// without this node's knowledge. Then only the voters can show that nothing is lost.
     fn may_lack_changes(self, newer: &Record, committed: Stamp) -> bool {
-        // Whatever the witness has, a node has too, and that node reports it. So the witness joins
-        // without a proof, and its vote in `newer` proves nothing to others.
+        // Every record of the witness is also held by a node, and that node reports it. So the
+        // witness joins without a proof, and its vote in `newer` proves nothing to other nodes.
         let Some(own) = self.record().filter(|_| !self.env.is_witness()) else { return false };
         let stamps = || newer.history.iter().map(|(stamp, _)| *stamp).chain([newer.stamp]);
         if stamps().any(|it| it == own.stamp) {
@@ -186,8 +187,8 @@ impl View<'_> {
             nodes.filter(|(node, store)| newer.voters.get(*node) == Some(store)).count()
         };
         if is_after_a_confirmation(next, committed) {
-            // Any half of the voters includes one that has accepted each committed change. That
-            // one took part in the election, or has passed this check since.
+            // Any half of the voters includes a voter that has accepted each committed change. That
+            // voter took part in the election, or has passed this check since.
             [&own.voters, &own.old_voters].into_iter().any(|it| 2 * remaining(it) < it.len())
         } else {
             // If each side has confirmed the other dead, their epochs are close together.
@@ -215,7 +216,8 @@ impl View<'_> {
             && report.is_some_and(|it| it.groups.values().all(|group| group.phase.is_stopped()))
     }
 
-    /// Whether that peer may be on another side, with no coordinator that hears from both.
+    /// Whether that peer may be on another side, with no coordinator that receives the reports of
+    /// both nodes.
     pub(crate) fn may_be_apart_from(self, node: &NodeId) -> bool {
         let own = self.coordinator();
         let Some(beat) = self.peers().get(node).and_then(|peer| peer.heartbeat.as_ref()) else {

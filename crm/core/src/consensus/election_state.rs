@@ -20,7 +20,7 @@ impl ElectionState {
         ElectionState { role: Role::Follower, highest_epoch, stand_at: None, leader: None }
     }
 
-    /// The highest epoch that the node has heard of. It only grows.
+    /// The highest epoch that the node has seen. It only grows.
     pub(super) fn highest_epoch(&self) -> Epoch {
         self.highest_epoch
     }

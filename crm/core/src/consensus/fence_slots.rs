@@ -25,7 +25,7 @@ pub(crate) enum Turn {
     Mine { until: Option<Time> },
     /// Not before `at`.
     Later { at: Time },
-    /// Not as long as things stay as they are.
+    /// No, until the situation changes.
     Never,
 }
 
@@ -42,8 +42,8 @@ impl FenceSlots {
         if second { self.first + (self.first * 2).min(self.longest) } else { self.first }
     }
 
-    /// Whether a side may begin an order `at` that time after the tie began. `Ok` holds the time by
-    /// which the order must end, `Err` the time at which the next one may begin.
+    /// Whether a side may begin an order at the time `at`, counted from the start of the tie. `Ok`
+    /// holds the time by which the order must end. `Err` holds the start of that side's next turn.
     fn at(self, second: bool, at: Span) -> Result<Span, Span> {
         if self.first == Span::ZERO {
             return Ok(Span(u64::MAX));
@@ -134,9 +134,10 @@ impl View<'_> {
         }
     }
 
-    /// The moment from which both sides count: the dead time after the last heartbeat that the
-    /// others are known to have received. That is a little before they count as lost. So with a
-    /// very short configured delay (not `together`), the count starts when they are lost.
+    /// The moment from which both sides count their turns: one dead time after the last heartbeat
+    /// that the other nodes are known to have received. That moment comes a little before those
+    /// nodes count as lost. So with a very short configured delay (not `together`), the count
+    /// starts when they are lost.
     fn tie_began(self, missing: &SortedSet<NodeId>, together: bool) -> Time {
         let peers = missing.iter().filter_map(|node| self.peers().get(node));
         let last = peers.filter_map(|peer| peer.acknowledged.filter(|_| together).or(peer.heard));

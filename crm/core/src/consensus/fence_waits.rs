@@ -26,11 +26,11 @@ const COMMAND_COUNTS: Span = Span::secs(60);
 /// What the higher components know about this node while a peer is silent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct OwnState {
-    /// It knows that it cannot reach its clients.
+    /// This node knows that it cannot reach its clients.
     pub(crate) lacks_network: bool,
-    /// One of its groups needs a change of the record.
+    /// A group of this node needs a change of the record.
     pub(crate) needs_decision: bool,
-    /// Its update runs, or it is about to reboot.
+    /// This node is updating, or is about to reboot.
     pub(crate) is_out_of_service: bool,
     pub(crate) has_command: bool,
     /// That command is `crm start --all`.
@@ -46,8 +46,8 @@ pub(super) struct FenceWaits {
     /// Since when the machine of each silent node has answered pings.
     machines_up: SortedMap<NodeId, Time>,
     tiebreak_fails: bool,
-    /// While this node was paused or had no network, it could hear nobody. So its peers get their
-    /// pause from the end of that.
+    /// A node that was paused or had no network could receive no heartbeats. So the tolerated pause
+    /// of its peers counts from the end of that outage, and lasts until this time.
     listens_until: Option<Time>,
 }
 
@@ -136,8 +136,8 @@ impl View<'_> {
         }
     }
 
-    /// The end of a pause that counts from when this node could hear others again. The ports of a
-    /// switch come back one after the other.
+    /// The end of the peer's tolerated pause, counted from when this node could receive heartbeats
+    /// again. The ports of a switch come back one after the other.
     pub(crate) fn listens_until(self, node: &NodeId) -> Option<Time> {
         let peer = self.peers().get(node).filter(|it| it.reported_off.is_none())?;
         let pause =
@@ -173,7 +173,8 @@ impl View<'_> {
         self.versions_of_members().values().all(|minor| *minor >= WAITS_MINOR)
     }
 
-    /// How long a node that this daemon has never heard gets to come up.
+    /// How long to wait for the boot of a node from which this daemon has never received a
+    /// heartbeat.
     pub(crate) fn boot_wait(self, node: &NodeId) -> Span {
         let timing = self.env.timing;
         let usual = timing.initdead.max(timing.deadtime);
@@ -221,7 +222,7 @@ impl View<'_> {
         self.consensus.waits.own.lacks_network && self.tie_authority()
     }
 
-    /// Whether it is a node of a pair that is in standby and runs nothing.
+    /// Whether the node is one of a pair, is in standby, and runs nothing.
     fn is_idle(self, node: &NodeId) -> bool {
         self.record().is_some_and(|record| self.is_idle_in(record, node))
     }
@@ -235,7 +236,8 @@ impl View<'_> {
             && self.all_wait_alike()
     }
 
-    /// R44: once its update has ended, such a node stands in for a peer that is gone.
+    /// Whether the node is idle because of `crm reboot`. Once its update has ended, such a node
+    /// stands in for a peer that is gone (R44).
     fn is_idle_for_reboot(self, node: &NodeId) -> bool {
         let run = self.record().and_then(|record| record.reboot.as_ref());
         run.is_some_and(|run| run.owns_standby_of(node))
@@ -256,8 +258,8 @@ impl View<'_> {
         self.applied().is_some_and(|applied| applied.record.stamp == self.stamp())
     }
 
-    /// An idle node does not switch its working peer off. It is itself left on as long as nothing
-    /// waits for a decision.
+    /// Whether this node fences no peer in a tie. An idle node does not power off its working peer.
+    /// The working peer leaves the idle node on, as long as nothing waits for a decision.
     pub(crate) fn abstains_in_tie(self, missing: &SortedSet<NodeId>) -> bool {
         let is_off = |node| self.peers().get(node).is_some_and(|it| it.reported_off.is_some());
         let Some(record) = self.record().filter(|_| !missing.iter().all(is_off)) else {

@@ -56,7 +56,7 @@ impl Consensus {
         members: &Membership,
         out: &mut Outbox<Effect>,
     ) {
-        // A daemon that has just started usually hears from its peer in a moment.
+        // A daemon that has just started usually receives its peer's heartbeat within a moment.
         let nodes = self.view(env, members).nodes_left_behind();
         if nodes.is_empty() || !env.startup_wait_is_over() {
             self.probes = AddressProbes::default();
@@ -154,8 +154,9 @@ impl<'a> View<'a> {
         record.groups_run_by(node) == 0 || owned.flat_map(addresses_of).next().is_some()
     }
 
-    /// False if every node left behind is off by a device that can prove it. An answer then comes
-    /// from a machine outside the cluster.
+    /// Whether a node that is left behind may still be serving. False if each such node is off
+    /// according to a device that can prove it. An answer to a probe then comes from a machine
+    /// outside the cluster.
     fn may_leave_a_serving_node(self) -> bool {
         let is_off = |name: &NodeId| {
             let report = self.peers().get(name).and_then(|peer| peer.reported_off);

@@ -1,10 +1,11 @@
-//! What heartbeats say about the election and the record, and which node sends its heartbeats in
-//! answer to another node's.
+//! Fills in the parts of a heartbeat about the election and the record, and decides which node
+//! sends its heartbeats in answer to another node's.
 //!
-//! A node that answers wakes once for both heartbeats. A node that is answered has its lease
-//! renewed at once. So the nodes that hold groups ask: the coordinator answers one such follower,
-//! and a follower that holds nothing answers the coordinator. Two nodes never answer each other by
-//! one record. Their heartbeats would cross, and renew each lease a keepalive later.
+//! The answering node wakes only once for both heartbeats, and the other node has its lease renewed
+//! at once. So a node that holds groups should get the answer: the coordinator answers one follower
+//! that holds groups, and a follower without groups answers the coordinator. Two nodes with the
+//! same record never answer each other. Their heartbeats would cross, and each lease would be
+//! renewed one keepalive later.
 
 use super::election_state::Leader;
 use super::{Consensus, Effect, View};

@@ -57,9 +57,9 @@ impl Consensus {
         self.authority.extend_lease(until);
     }
 
-    /// R13 renews a lease only for a heartbeat that names the newest record. While records follow
-    /// each other faster than heartbeats, none does. So a follower that has used a third of its
-    /// lease sends one as soon as it has written a record.
+    /// Sends an early heartbeat after a record was written, if a third of the lease has passed.
+    /// Only a heartbeat that names the newest record renews a lease (R13). While records follow
+    /// each other faster than heartbeats, no regular heartbeat would name it.
     pub(super) fn ask_for_renewal(
         &self,
         env: &Env,
@@ -119,9 +119,9 @@ impl View<'_> {
         missed && heartbeat.stamp == self.stamp() && self.coordinating().is_some()
     }
 
-    /// A quorum can leave a follower always one record behind. When a third of its lease has passed
-    /// without a renewal, the next record waits for it: once, and for two keepalives at most.
-    /// Returns the end of that wait.
+    /// Until when the next record waits for a follower. A quorum can leave a follower always one
+    /// record behind, so that its lease is never renewed. After a third of that lease, the
+    /// coordinator waits once, for at most two keepalives.
     pub(crate) fn awaits_follower_until(self) -> Option<Time> {
         let elected = self.coordinating()?.elected;
         let patience = self.env.timing.keepalive * 2;
@@ -185,7 +185,7 @@ impl View<'_> {
         self.followed_by(|_| true)
     }
 
-    /// The same without the witness.
+    /// Like [`Self::followed_at`], without counting the witness.
     pub(crate) fn followed_by_nodes_at(self) -> Option<Time> {
         self.followed_by(|name| name.as_str() != WITNESS)
     }

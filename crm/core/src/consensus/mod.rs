@@ -208,7 +208,7 @@ impl Consensus {
         out.event(EventData::Stalled { gap: whole(gap) });
     }
 
-    /// What holds between any two inputs.
+    /// Asserts the conditions that hold between any two inputs.
     pub(crate) fn check_invariants(&self, env: &Env) {
         let (stored, durable) = (&self.store.newest, self.store.durable());
         invariant!(durable.epoch <= stored.epoch, "the epoch went back");

@@ -22,7 +22,7 @@ pub(crate) enum Demand {
     Vote(Epoch),
     /// The coordinator wants this record accepted, or its epoch confirmed before the voters change.
     Accept(Stamp),
-    /// The same, and its lease depends on the witness.
+    /// Like `Accept`, and the coordinator's lease depends on the witness.
     Lease(Stamp),
 }
 
@@ -97,15 +97,16 @@ impl View<'_> {
         self.voting_identity().is_none_or(|voter| voter == identity).then(|| NodeId::new(WITNESS))
     }
 
-    /// The same, if it has confirmed this coordinator's epoch within half a lease.
+    /// The witness's name, if the store is usable and has confirmed this coordinator's epoch within
+    /// half a lease.
     pub(crate) fn confirming_store(self) -> Option<NodeId> {
         let name = self.reachable_store()?;
         let confirmed = *self.coordinating()?.acknowledged.get(&name)?;
         (self.env.now.since(confirmed) * 2 <= self.env.timing.lease).then_some(name)
     }
 
-    /// R14: if two nodes vote, both are reachable and one is leaving: that one, and the one that
-    /// stays.
+    /// The leaving node and the staying node, if exactly two nodes vote, both are reachable, and
+    /// one is leaving (R14).
     pub(crate) fn parting_pair(self, record: &Record) -> Option<(NodeId, NodeId)> {
         let nodes = record.voters.keys().filter(|name| name.as_str() != WITNESS);
         let (leaving, staying): (Vec<&NodeId>, Vec<&NodeId>) =

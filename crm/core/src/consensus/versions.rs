@@ -34,8 +34,8 @@ impl View<'_> {
         self.first_too_old(minor, self.concerned())
     }
 
-    /// The same for a new configuration. What is in force blocks nothing, and neither does a node
-    /// that never joined and is being removed.
+    /// Like [`Self::too_old_for`], for a new configuration. Settings that are already in force
+    /// block nothing. Nor does a node that never joined and is being removed.
     pub(crate) fn too_old_for_edit(self, new: &Cluster) -> Option<(NodeId, Option<u8>)> {
         let minor_of = |cluster: &Cluster| cluster.newer.as_ref().map(|it| it.minor);
         let in_force = self.env.config.as_deref().and_then(minor_of);

@@ -83,13 +83,13 @@ pub enum Command {
         by: NodeId,
         reason: String,
     },
-    /// A banned copy is up to date again. Lifts only the ban that the caller saw before it checked
-    /// the copy: under a later ban the owner may be writing alone again (H24).
+    /// Reports that a stale copy is up to date again. Only the mark that the caller saw before
+    /// checking the copy is lifted: under a later mark, the owner may be writing alone again (H24).
     #[serde(rename = "lift-ban")]
     LiftStaleMark {
         group: GroupId,
         node: NodeId,
-        /// The ban's whole text; it names the record that placed it.
+        /// The whole text of the stale mark, which names the record that placed it.
         #[serde(rename = "ban")]
         mark: String,
     },
@@ -98,7 +98,7 @@ pub enum Command {
     PromoteStale {
         group: GroupId,
         node: NodeId,
-        /// The ban that the operator saw on this copy, if there was one.
+        /// The stale mark that the operator saw on this copy, if there was one.
         #[serde(rename = "ban")]
         mark: Option<String>,
     },

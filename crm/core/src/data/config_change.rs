@@ -23,7 +23,8 @@ pub const OUTDATED_ATTRIBUTE: &str = "outdated";
 pub struct Rollout {
     /// The definition on each of those nodes, with the name that the service had.
     pub earlier: SortedMap<NodeId, Arc<Group>>,
-    /// The health check has changed too, so it says nothing about those nodes.
+    /// The health check has changed too, so its result is meaningless on the nodes with an earlier
+    /// definition.
     pub check_changed: bool,
     /// The managed service whose ledger this one gets once all its servers have stopped.
     pub renamed_from: Option<GroupId>,
@@ -35,7 +36,8 @@ pub struct Rollout {
 pub struct Handover {
     /// These groups may still run such a resource, although they no longer have it.
     pub from: SortedSet<GroupId>,
-    /// These have gained one, and start nothing until then.
+    /// The groups that have gained such a resource. They start nothing until the groups in `from`
+    /// have stopped theirs.
     pub to: SortedSet<GroupId>,
     /// These groups both lose and gain, so they stop their old resources while they wait.
     pub is_mutual: bool,

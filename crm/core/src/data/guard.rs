@@ -23,8 +23,8 @@ pub enum GuardedCopy {
     #[default]
     Unreported,
     Generation(String),
-    /// It is marked as stale only because it has changed. That does not make the owner's copy the
-    /// newer one: an owner without a disk writes to the standby alone.
+    /// The copy is marked as stale only because its generation has changed. The owner's copy need
+    /// not be the newer one, because an owner without a disk writes to the standby alone.
     Doubtful,
     /// A stale mark has decided between the two copies.
     Decided,

@@ -42,8 +42,8 @@ pub enum Input {
     /// A routine check or a drill, begun at `asked`, has read the power from the device with this
     /// id.
     PowerRead { target: NodeId, device: Digest, on: bool, asked: Time },
-    /// The same for a ping of the target's `sbd` daemon. If it has not answered, `overdue_at` is
-    /// the time by which a working one would have answered or reset its machine.
+    /// A routine check or a drill has pinged the target's `sbd` daemon. If no answer came,
+    /// `overdue_at` is the time by which a working daemon would have answered or reset its machine.
     SbdPinged { target: NodeId, device: Digest, overdue_at: Option<Time> },
     /// The shell has stored this verdict from an [`crate::Output::Miswired`].
     MiswiredRecalled { target: NodeId, device: Digest },
@@ -103,12 +103,12 @@ pub enum Shutdown {
 pub enum FenceResult {
     /// The target had no running CPU and no I/O at some instant after the request (AS3).
     Off,
-    /// The same, from a device that was ordered to cut the power and found it off.
+    /// Like `Off`, from a device that was ordered to cut the power and found it off.
     AlreadyOff,
     /// The device was only asked, and reports that the power is on.
     On,
-    /// The device was only asked. Its "off" is no proof, but it would not say so of a machine that
-    /// is merely paused.
+    /// The device was only asked, and reports "off". That is no proof, but it rules out a machine
+    /// that is merely paused.
     SeemsOff,
     /// Nothing is known about the power.
     Failed { reason: String },

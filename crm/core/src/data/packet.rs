@@ -158,7 +158,7 @@ pub struct KeyChange {
     /// The new key, sealed once more with one that sender and recipient have.
     #[serde(default)]
     pub sealed: Vec<u8>,
-    /// The number of that one.
+    /// The number of the key that seals `sealed`.
     #[serde(default)]
     pub under: u8,
 }
@@ -174,20 +174,20 @@ pub enum KeyStep {
     SendWith,
     /// Forget all others.
     DropOthers,
-    /// It is the one that the nodes share with the witness.
+    /// Use the new key as the one that the nodes share with the witness.
     Witness,
 }
 
 /// The contents of a node's key files. The digests reveal nothing about the keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeysHeld {
-    /// Those that it can open packets with, by number.
+    /// The keys with which the node can open packets, by number.
     #[serde(default)]
     pub accepts: SortedMap<u8, u32>,
-    /// The number of the one that its file names for sending.
+    /// The number of the key that the node's file names for sending.
     #[serde(default)]
     pub sends_with: u8,
-    /// The one that it shares with the witness.
+    /// The key that the node shares with the witness.
     #[serde(default)]
     pub witness: Option<u32>,
 }
@@ -201,7 +201,7 @@ pub struct Heartbeat {
     pub sent: Time,
     /// The recipient's last `sent` on this link and how long ago it came.
     pub heard: Option<(Time, Span)>,
-    /// All durable (H21).
+    /// The epoch, and the stored state in the next fields, are on the sender's disk (H21).
     pub epoch: Epoch,
     pub stamp: Stamp,
     #[serde(rename = "obeyed")]

@@ -19,18 +19,18 @@ pub struct RebootRun {
     pub step: RebootStep,
     /// The version of the record that began the step.
     pub since: Stamp,
-    /// That of the first node, when its turn began.
+    /// The boot id of the first node, when its turn began.
     pub boot_id: String,
     /// The run has put the first node in standby, and no operator has asked for that.
     pub owns_standby: bool,
-    /// It ends after the update or the reboot that is under way.
+    /// The run ends after the update or the reboot that is under way.
     pub is_cancelled: bool,
-    /// The groups that had an owner when it began.
+    /// The groups that had an owner when the run began.
     pub groups: SortedSet<GroupId>,
     pub moves: Vec<FinishedMove>,
-    /// Why it has failed. In a status, also what the step waits for.
+    /// Why the run has failed. In a status, this also tells what the step waits for.
     pub reason: Option<String>,
-    /// It has ended, and is kept only for `crm reboot --wait`.
+    /// The run has ended, and is kept only for `crm reboot --wait`.
     pub is_dismissed: bool,
     /// For how long each group ran and held its writes back, as far as a coordinator saw it.
     pub writes_waited: SortedMap<GroupId, Span>,
@@ -81,7 +81,7 @@ impl RebootRun {
             .filter(|_| !self.has_ended() && self.step != RebootStep::AwaitingRedundancy)
     }
 
-    /// Whether the node is in standby only because it is its turn.
+    /// Whether the node is in standby only because this run is rebooting it.
     #[must_use]
     pub fn owns_standby_of(&self, node: &NodeId) -> bool {
         self.owns_standby && self.node() == Some(node)

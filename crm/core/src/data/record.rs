@@ -90,7 +90,8 @@ pub struct Record {
     pub probation: Option<Box<Probation>>,
     #[serde(default)]
     pub moves: SortedMap<GroupId, PlannedMove>,
-    /// It stays for a short time after its end, and until it is acknowledged if it has failed.
+    /// The run of `crm reboot`. It is kept for a short time after its end, and a failed run until
+    /// it is acknowledged.
     #[serde(default)]
     pub reboot: Option<Box<RebootRun>>,
     /// The copies that nodes have reported of groups that they do not own (R22).
@@ -216,7 +217,8 @@ impl Intents {
         self.cluster_stopped || self.stopped.contains(id)
     }
 
-    /// Whether both stop, empty and maintain the same groups, services and nodes.
+    /// Whether both intents agree on the stopped groups and services, the emptied nodes and the
+    /// maintenances.
     pub(crate) fn allows_the_same(&self, other: &Intents) -> bool {
         (&self.stopped, self.cluster_stopped) == (&other.stopped, other.cluster_stopped)
             && (self.maintenance, &self.maintained) == (other.maintenance, &other.maintained)
@@ -459,8 +461,8 @@ impl Record {
         self.awaited_groups(group, false)
     }
 
-    /// R34: another group, with its owner, that has to stop its old resources before this one
-    /// starts anything. This one does not wait with its own stops.
+    /// Another group, with its owner, that must stop its old resources before this group starts
+    /// anything (R34). This group's own stops do not wait.
     pub(crate) fn awaited_stop(&self, group: &GroupId) -> Option<(&GroupId, &NodeId)> {
         self.awaited_groups(group, true).next()
     }
@@ -481,7 +483,8 @@ impl Record {
         let is_outdated = |id: &GroupId| self.earlier_definition(id, node).is_some();
         let mut awaited = self.handovers.values().filter(|it| it.to.contains(service));
         awaited.any(|handover| {
-            // Until its rollout reaches the node, its name stands for the service that it replaces.
+            // Until the rollout reaches the node, the new service's name stands for the service
+            // that it replaces.
             let stands_for_former = handover.from.contains(service) && is_outdated(service);
             !stands_for_former && handover.from.iter().any(is_outdated)
         })

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 /// The protocol version that knows these types.
 pub const REVISIONS_MINOR: u8 = 6;
-/// The one in force, the 20 before it, and the last one with which all groups ran.
+/// The history keeps the configuration in force, the 20 before it, and the last one with which all
+/// groups ran.
 const REVISIONS_MAX: usize = 22;
 
 /// A configuration that is or was in force. The shells keep its text.
@@ -46,7 +47,7 @@ pub struct ApplyOptions {
 #[serde(default)]
 pub struct Probation {
     pub previous: ConfigText,
-    /// Those that were served before the edit, by their new names.
+    /// The groups that were served before the edit, by their new names.
     pub groups: SortedSet<GroupId>,
     /// Each coordinator counts this anew.
     pub limit: Span,

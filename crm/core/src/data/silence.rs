@@ -68,8 +68,8 @@ impl Silence {
         self.is_confirmed && now >= self.since + self.limit
     }
 
-    /// The timeout of the next check. A server gets the rest of its time in one piece, so that an
-    /// answer counts however slow it is, and the verdict is not late.
+    /// The timeout of the next check. A server gets all its remaining time in one check, so that
+    /// even a very slow answer counts, and the verdict is not delayed.
     pub(crate) fn next_timeout(self, now: Time, usual: Span) -> Span {
         let rest = (self.since + self.limit + AGENT_RESERVE).since(now);
         match self.of_disk || self.limit == usual {

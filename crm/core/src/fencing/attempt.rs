@@ -135,7 +135,7 @@ impl Fences {
                 out,
             );
         }
-        // It gets no order either: it may belong to another machine.
+        // A miswired device gets no order either, because it may belong to another machine.
         if let Some(device) = devices.iter().find(|device| self.is_miswired(view, target, device)) {
             let reason = miswired(&attempt, device);
             return self.attempt_failed(view, target, attempt, &reason, out);

@@ -42,7 +42,7 @@ struct Reading {
     on: bool,
     /// The node's daemon instance, which was running before the device was asked.
     incarnation: Incarnation,
-    /// A packet that has seen this number of ours was sent after the reading.
+    /// A packet that has seen this packet number of this node was sent after the reading.
     mark: u64,
     /// Packets that arrive earlier do not count.
     from: Time,

@@ -44,14 +44,14 @@ const LAG: Span = Span::secs(3);
 pub(crate) enum Why {
     /// To win a tie, or to stay decisive in one.
     Tie,
-    /// It may have continued after a `crm confirm-dead` while this node, the only voter, was down
-    /// (R16).
+    /// The node may have continued after a `crm confirm-dead` while this node, the only voter, was
+    /// down (R16).
     PossibleSuccessors,
-    /// It is lost and owns something.
+    /// The node is lost, and owns a group.
     Lost,
     /// A stop failed there (R21).
     StopFailed,
-    /// Its writes are suspended, and it has lost its clients (R41).
+    /// The node's writes are suspended, and it has lost its clients (R41).
     CannotServe,
     Operator(Origin),
 }
@@ -195,7 +195,8 @@ impl Fences {
                 None => return,
             },
             _ => {
-                // It may be switched on at any moment, and must then stay on.
+                // A node that may be booting can be switched on at any moment, and must then stay
+                // on.
                 let is_awaited = view.may_be_booting(target) && !matches!(why, Why::Operator(_));
                 let cut = (self.first_level(view, target), Order::Cut { until: None });
                 self.confirmation(target).filter(|_| is_awaited).unwrap_or(cut)
@@ -368,8 +369,8 @@ impl Fences {
         }
         self.end_power_checks(env, name, out);
         self.power_checks.remove(name);
-        // Its devices can be compared with a running node now, and it may have been recabled while
-        // it was away.
+        // Check the node's devices now that it runs, because it may have been recabled while it was
+        // away.
         check_devices(env, name, out);
     }
 

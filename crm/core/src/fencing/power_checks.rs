@@ -34,7 +34,7 @@ pub(crate) struct PowerCheck {
     /// The level that reported "off" while no device reported "on". This is no proof yet: a proof
     /// belongs to one candidacy or term (H5).
     off: Option<u32>,
-    /// They are asked again after this, also if the shell never answers.
+    /// When to ask the devices again, even if the shell never answers.
     pub(super) again: Time,
 }
 
@@ -64,7 +64,7 @@ impl Fences {
         }
     }
 
-    /// The silent nodes that this node will fence, as long as that is not near.
+    /// The silent nodes that this node will fence, unless the fencing is about to begin.
     fn nodes_to_check(&self, view: View<'_>) -> Vec<NodeId> {
         let Some(record) = view.record().filter(|it| it.intents.maintenance.is_none()) else {
             return Vec::new();

@@ -15,9 +15,9 @@ pub(super) struct Readings {
     on: SortedSet<Digest>,
     /// The devices whose last answer was "off", and since when they have answered so.
     off: SortedMap<Digest, Time>,
-    /// The first device still reported "on" well after the second one reported "off". So the
-    /// second one alone does not switch the machine off, and a later silence of the first one
-    /// does not change that.
+    /// Pairs of devices of which the first still reported "on" well after the second reported
+    /// "off". The second device alone therefore does not power the machine off, even if the first
+    /// one later falls silent.
     conflicts: SortedSet<(Digest, Digest)>,
     /// How long each device whose last order failed has kept this node waiting.
     waited: SortedMap<Digest, Span>,

@@ -68,7 +68,8 @@ impl Fences {
 
         let turn = view.turn(&tied);
         let mut wanted: Vec<(NodeId, Why)> = Vec::new();
-        // A coordinator that stepped down in vain has to plan again in order to repeat that.
+        // A coordinator that stepped down to be fenced, and was not, must plan again in order to
+        // repeat the step-down.
         let mut review_at: Option<Time> =
             self.gave_way.map(|at| at + GIVES_WAY_AGAIN).filter(|at| *at > view.env.now);
         for (name, peer) in view.peers() {
@@ -193,8 +194,8 @@ impl Fences {
     }
 }
 
-/// R22: whether a second copy on that node keeps a group from starting. One that was only reported
-/// does not hold up an owner.
+/// Whether a second copy on that node keeps a group from starting (R22). A copy that only a
+/// readiness check has found does not hold up an owner.
 fn has_blocking_copy(record: &Record, node: &NodeId) -> bool {
     let intents = &record.intents;
     record.second_copies.iter().any(|(group, copies)| {

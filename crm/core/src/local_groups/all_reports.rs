@@ -28,7 +28,8 @@ impl LocalGroups {
         view.peers().get(name).and_then(|peer| peer.report.as_ref())
     }
 
-    /// Only the coordinator is sent reports. What another node still has of them is outdated.
+    /// The last report of a node. Only the coordinator receives reports, so those that another node
+    /// still holds are outdated.
     pub(crate) fn last_report<'a>(&'a self, view: View<'a>, node: &NodeId) -> Option<&'a Report> {
         if *node == view.env.id {
             return Some(&self.report);

@@ -15,7 +15,7 @@ impl LocalGroups {
         let has_check = |group: &&Group| group.resources.iter().any(|it| it.check.is_some());
         let mut has_changed = false;
         for group in cluster.all_groups().filter(has_check) {
-            // Whether a standby can be promoted is for the coordinator to say.
+            // Only the coordinator can decide whether a standby can be promoted.
             if cluster.managed_by(&group.id).is_some() {
                 continue;
             }

@@ -23,7 +23,7 @@ pub(super) fn data_facts(view: View<'_>) -> SortedMap<GroupId, DataFacts> {
     all_facts.collect()
 }
 
-/// R39: a node acts on its own rollback at once, and does not wait for the mark.
+/// A node acts on its own rollback at once, without waiting for the stale mark (R39).
 pub(super) fn history(view: View<'_>, group: &Group) -> DataHistory {
     match view.last_known_state() {
         Some((record, _)) if record.needs_full_resync(&group.id, &view.env.id) => {
@@ -34,9 +34,10 @@ pub(super) fn history(view: View<'_>, group: &Group) -> DataHistory {
     }
 }
 
-/// The record is committed, and has named this daemon instance as the owner. The deaths in the
-/// grant are as old as the grant, so nothing that needs it was given to another node since. A node
-/// that is reachable again, with the same or a later instance, no longer counts as dead.
+/// The facts that the applied record proves. That record is committed, and names this daemon
+/// instance as the owner. The deaths were recorded with the grant, so no other node has since been
+/// given anything that needs the grant. A node that is reachable again, with the same or a later
+/// instance, no longer counts as dead.
 fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataFacts {
     let is_stale = |node: &NodeId| record.is_stale(&group.id, node);
     let nodes = view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);

@@ -81,7 +81,7 @@ pub(super) fn known_groups(view: View<'_>, cluster: &Arc<Cluster>) -> Arc<Cluste
     }
 }
 
-/// The same for any node that has this record.
+/// Like [`known_groups`], for any node that has this record.
 pub(crate) fn groups_of(cluster: &Arc<Cluster>, record: &Record, node: &NodeId) -> Arc<Cluster> {
     let cluster = &with_earlier_services(&with_services_of(cluster, node), record, node);
     with_retired(&without_waiting_groups(cluster, record), record)

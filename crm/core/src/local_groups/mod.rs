@@ -77,8 +77,8 @@ pub(crate) struct LocalGroups {
     /// The coordinator's last list of other nodes' copies of the groups that are granted to this
     /// node (R22). `None` until there is one.
     other_copies: Option<OtherCopies>,
-    /// The held grants, by their age, under which this daemon was cleared to start the group or
-    /// found it running. A later start under the same grant is a repair.
+    /// The grants under which this daemon was cleared to start the group or found it running, each
+    /// by the version that began it. A later start under the same grant is a repair.
     established: SortedMap<GroupId, Stamp>,
     /// The record that ended the last maintenance, and when it was applied (R22).
     maintenance_ended: Option<(Stamp, Time)>,
@@ -93,7 +93,7 @@ pub(crate) struct LocalGroups {
     forgotten: SortedSet<GroupId>,
     /// The coordinator's last list of the frozen groups that could leave this node (R45).
     successors: SortedMap<GroupId, Successor>,
-    /// Why an agent has asked for a reboot. No later result takes that back.
+    /// Why an agent has asked for a reboot. A later result does not withdraw the request.
     needs_reboot: Option<String>,
     wants_stale: bool,
     report_stale: bool,

@@ -1,7 +1,7 @@
-//! This node's part of `needs`: it runs the everywhere services, reports their health and that of
-//! the named checks, and holds a group back until what it needs has a result.
+//! This node's part of `needs`. The node runs the everywhere services, and reports their health and
+//! that of the named checks. A group starts only when each of its needs has a result.
 //!
-//! A service needs neither a grant nor a lease, because copies on several nodes are what it is for.
+//! A service needs neither a grant nor a lease, because it is meant to run on several nodes.
 
 use super::LocalGroups;
 use super::orders::{ServiceFacts, has_granted_user, service_want, users_of};
@@ -125,8 +125,8 @@ impl LocalGroups {
         cluster: &Cluster,
     ) -> Want {
         let id = &service.id;
-        // R17: the record on the disk may be outdated. It is good enough to start a service, once
-        // no coordinator has answered.
+        // The record on the disk may be outdated (R17). It is still good enough to start a service,
+        // once no coordinator has answered.
         let goes_by_disk =
             || view.env.startup_wait_is_over() && !operator_forbids(view.env, id, record);
         let knows_enough = !view.has_diverged() && (view.applied().is_some() || goes_by_disk());
@@ -212,14 +212,16 @@ impl LocalGroups {
         lacking.map(|group| group.id.clone()).collect()
     }
 
-    /// Whether a leaving node is done with its services. A failed stop does not keep it.
+    /// Whether a leaving node has finished with its services. A failed stop does not delay the
+    /// node.
     pub(crate) fn services_are_at_rest(&self) -> bool {
         self.controllers.are_at_rest()
             && self.needs.reports.values().filter_map(|report| report.phase).all(is_at_rest)
     }
 }
 
-/// The everywhere services of which this node uses an earlier definition, each with its name in it.
+/// The everywhere services that this node runs by an earlier definition, each with its earlier
+/// name.
 fn earlier_names(view: View<'_>) -> Vec<(&GroupId, &GroupId)> {
     let Some((record, cluster)) = view.last_known_state() else { return Vec::new() };
     let services = record.rollouts.keys().filter(|id| cluster.managed_by(id).is_none());

@@ -36,12 +36,12 @@ struct Running {
     run: CheckRun,
     check: Arc<Check>,
     health: Health,
-    /// Its last probe failed, but not yet `fall` in a row.
+    /// The last probe failed, but fewer than `fall` in a row have.
     wavering: bool,
-    /// The last verdict that was either `Passing` or `Failing` was `Failing`.
+    /// Of `Passing` and `Failing`, the check was `Failing` most recently.
     failed: bool,
-    /// The coordinator's last request for a probe that was passed to the shell, and the last that
-    /// it has answered.
+    /// The coordinator's last request for a probe that was passed to the shell, and the last
+    /// request that the shell has answered.
     requested: Option<Time>,
     reprobed: Option<Time>,
 }

@@ -1,5 +1,5 @@
-//! What the record wants of a group or a service on one node. The node and the preview both ask
-//! here.
+//! Derives from the record what a group or a service should do on one node. The node and the
+//! preview both use these functions.
 
 use super::replicas::stands_before_promotion;
 use crate::data::record::{Grant, GrantState, Record};
@@ -11,9 +11,9 @@ use crate::types::id::{GroupId, NodeId};
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Permission {
     Start,
-    /// What runs may stay.
+    /// Running resources may keep running, but nothing starts.
     Keep,
-    /// Its lease has ended, and the other nodes rely on that (R13).
+    /// The node's lease has ended, and the other nodes rely on its groups stopping (R13).
     Lapsed,
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn group_want(
     }
 }
 
-/// What the record does not say about an everywhere service on a node.
+/// The facts about an everywhere service on a node that the record does not contain.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ServiceFacts {
     /// The node's record may be outdated.

@@ -37,7 +37,7 @@ impl LocalGroups {
     ) -> Option<OtherCopy> {
         let cluster = view.env.config.as_ref().filter(|_| Rule::StartAwaitsReports.holds())?;
         let others = cluster.nodes.iter().map(|node| &node.id).filter(|node| *node != owner);
-        // R46: a former owner that is cut off can do no harm, and its stop hangs until its reset.
+        // A former owner that is cut off can do no harm, and its stop hangs until its reset (R46).
         let is_cut_off = |node| view.record().is_some_and(|record| record.is_cut_off(group, node));
         let copies = others.filter(|node| !is_cut_off(node)).filter_map(|node| {
             let phase = if *node == view.env.id {

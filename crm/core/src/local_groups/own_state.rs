@@ -18,7 +18,8 @@ impl LocalGroups {
         fails.min() == Some(true) || self.executor.can_use_no_address()
     }
 
-    /// Whether a group of this node does anything but run, or writes without an unmarked copy.
+    /// Whether a group of this node needs a change of the record: the group is not simply running,
+    /// or another node's copy is behind and has no stale mark yet.
     pub(crate) fn needs_decision(&self, view: View<'_>) -> bool {
         let Some(record) = view.record() else { return false };
         let mut own = record.grants.iter().filter(|(_, grant)| grant.owner == view.env.id);

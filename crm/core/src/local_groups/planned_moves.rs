@@ -25,7 +25,7 @@ impl LocalGroups {
                 false => (!applied.record.intents.stops(id)).then_some(MoveStage::Preparing),
             };
         }
-        // Nothing but its own failure makes the stop of such a service urgent.
+        // The stop of an everywhere service is urgent only if the service itself has failed.
         for service in &applied.cluster.everywhere {
             facts.entry(service.id.clone()).or_default().stage = Some(MoveStage::Stopping);
         }

@@ -34,11 +34,11 @@ pub(crate) struct Reannounce {
 
 #[derive(Clone, Debug)]
 struct Contact {
-    /// It may have taken groups on silence, by its last heartbeat.
+    /// The peer may have taken groups on silence, according to its last heartbeat.
     took: bool,
-    /// Groups whose addresses it may still hold, and until when.
+    /// The groups whose addresses the peer may still hold, and until when.
     groups: SortedMap<GroupId, Time>,
-    /// The number of its report at the last announcement.
+    /// The number of the peer's report at the last announcement.
     announced: Option<u64>,
     not_before: Time,
 }
@@ -54,7 +54,7 @@ impl LocalGroups {
         let groups = || cluster.groups.iter().map(|group| &group.id);
         let due = state.next_refresh.get_or_insert(now + REFRESH);
         if is_link_back && groups().any(|id| self.executor.phase(id) == GroupPhase::Running) {
-            // By then a node that has to give an address up knows it.
+            // After this pause, a node that has to give an address up has learnt that.
             *due = (now + PAUSE).min(*due);
         }
 
@@ -73,7 +73,7 @@ impl LocalGroups {
             return;
         };
         if gap >= view.env.timing.deadtime {
-            // This node has stalled, so the others have lost it.
+            // This node has stalled, so its peers have counted it as lost.
             self.reannounce.contacts.clear();
         }
 

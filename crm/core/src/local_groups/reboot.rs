@@ -1,4 +1,4 @@
-//! Has the update and the reboot command run when it is this node's turn (R44).
+//! Orders the update and the reboot command when it is this node's turn (R44).
 
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
@@ -47,7 +47,8 @@ impl LocalGroups {
         self.report_again();
     }
 
-    /// Whether its update runs, or it has been told to reboot. It then takes nothing over.
+    /// Whether this node is updating, or has been ordered to reboot. Such a node takes no group
+    /// over.
     pub(crate) fn is_out_of_service(&self, view: View<'_>) -> bool {
         let run = view.record().and_then(|record| record.reboot.as_ref());
         let goes_down = run.is_some_and(|run| {
@@ -56,8 +57,8 @@ impl LocalGroups {
         self.reboot.is_updating || goes_down
     }
 
-    /// Whether this node acts as if it were not in standby: no operator has asked for that, and its
-    /// peer cannot end it.
+    /// Whether this node ignores its standby state. It does so if no operator has asked for the
+    /// standby, and the peer cannot end it.
     pub(super) fn ignores_standby(&self, view: View<'_>) -> bool {
         let run = view.record().and_then(|record| record.reboot.as_ref());
         run.is_some_and(|run| run.owns_standby_of(&view.env.id))

@@ -39,7 +39,8 @@ impl LocalGroups {
         self.established = established;
     }
 
-    /// Notes whether this node is on its own. Much of that depends on time alone.
+    /// Notes whether this node must repair its groups without a coordinator. The answer can change
+    /// by time alone.
     pub(super) fn update_repairs_alone(&mut self, view: View<'_>, watchdog: &Watchdog) {
         let has_coordinator = match view.coordinating() {
             Some(_) => view.lease_holds(),

@@ -242,7 +242,7 @@ impl LocalGroups {
     }
 }
 
-/// I7: whether a group is only for a standby, and this node is about to be promoted.
+/// Whether a group follows only a standby, and this node is about to be promoted (I7).
 pub(super) fn stands_before_promotion(node: &NodeId, group: &Group, record: &Record) -> bool {
     let mut ledgers = record.ledgers.iter();
     ledgers.any(|(id, ledger)| ledger.primary == *node && follows_only(group, id, STANDBY))

@@ -79,7 +79,8 @@ impl LocalGroups {
         }
     }
 
-    /// Sends the new report if its pause is over. Returns whether it was.
+    /// Sends the new report if the pause after the last one is over. Returns whether the report was
+    /// sent.
     pub(crate) fn publish_report(&mut self, view: View<'_>, out: &mut Outbox<Effect>) -> bool {
         let is_due = self.report_pace.take(view.env.now, self.report.groups.len());
         if is_due {

@@ -19,7 +19,7 @@ pub(crate) struct ReportPace {
 }
 
 impl ReportPace {
-    /// There is a new report.
+    /// Notes that a new report is waiting to be sent.
     pub(crate) fn owe(&mut self) {
         self.owed = true;
     }
@@ -29,7 +29,7 @@ impl ReportPace {
         self.owed.then_some(self.pause_ends)
     }
 
-    /// Whether it is due now. If so, the next pause begins.
+    /// Whether a report is due now. If so, the next pause begins.
     pub(crate) fn take(&mut self, now: Time, groups: usize) -> bool {
         let due = self.deadline().is_some_and(|at| at <= now);
         if due {

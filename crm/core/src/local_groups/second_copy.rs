@@ -28,8 +28,8 @@ impl LocalGroups {
 
     /// On the coordinator: a node whose reported copy forbids a grant to `successor`.
     ///
-    /// An owner's restarts do not wait for it, because the supposed copy may be the owner's own,
-    /// seen through a `check`. Such a report ends once the group runs nowhere.
+    /// The owner's restarts do not wait for such a copy, because a `check` may only be seeing the
+    /// owner's own resource. A report of that kind ends once the group runs nowhere.
     pub(crate) fn reported_copy(
         &self,
         view: View<'_>,

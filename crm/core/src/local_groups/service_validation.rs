@@ -1,4 +1,4 @@
-//! Has a service's `validate` command run before a restart or a rollout stops the service here.
+//! Runs a service's `validate` command before a restart or a rollout stops the service here.
 
 use super::LocalGroups;
 use crate::consensus::View;

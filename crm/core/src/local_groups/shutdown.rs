@@ -18,9 +18,9 @@ impl LocalGroups {
         self.report_again();
     }
 
-    /// All groups must stop, including dropped ones. A group is held until the groups that start
-    /// after it have stopped. A failed stop holds only the groups that the stuck one requires
-    /// (R38), and none if another machine may run them too.
+    /// Stops all groups, including dropped ones, in order. A group is held until the groups that
+    /// start after it have stopped. A group that has failed to stop holds only the groups that it
+    /// requires (R38), and holds none if another machine may run them too.
     pub(super) fn stop_in_turn(
         &self,
         view: View<'_>,

@@ -71,8 +71,8 @@ impl LocalGroups {
             let owns = (has_joined && record.owner(&group.id) == Some(&view.env.id))
                 || self.silence_wants(view, group) == Some(Want::Run)
                 || (!has_joined && self.repairs_alone(view, group));
-            // When the coordinator is back, that grant lasts until the next record. The fault is
-            // still the same one.
+            // When the coordinator is back, the grant lasts until the next record. The fault has
+            // not changed, so the hook is not called again.
             let stays_at_fault = self.hooks.states.get(&group.id) == Some(&State::Fault)
                 && self.executor.phase(&group.id).is_stopped()
                 && !self.unmet_needs(group).is_empty();
@@ -143,7 +143,7 @@ impl LocalGroups {
         })));
     }
 
-    /// Why this node could not take the group over. What is unknown is no fault.
+    /// Why this node could not take the group over. An unknown state does not count as a fault.
     fn why_unfit(
         &self,
         env: &Env,

@@ -77,7 +77,8 @@ fn place_of(view: View<'_>, record: &Record, group: &GroupId) -> Option<Dependen
     })
 }
 
-/// The groups that require this one and have failed to stop. It waits for them, and so do its bases.
+/// The groups that require this group and have failed to stop. This group and its bases wait for
+/// them.
 fn stuck_above(
     view: View<'_>,
     record: &Record,

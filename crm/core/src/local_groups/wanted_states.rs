@@ -45,15 +45,17 @@ impl LocalGroups {
         };
 
         let record = &applied.record;
-        // R10: it has applied its newest persisted record, of its own epoch.
+        // Whether the node has applied its newest persisted record, and that record is of the
+        // node's epoch (R10).
         let newest = record.stamp == view.stamp()
             && record.stamp == view.durable().stamp
             && record.stamp.epoch == view.stored().epoch;
         let may_start =
             (newest || !Rule::Restamp.holds()) && view.lease_holds() && view.fork().is_none();
 
-        // R13, H18: a node whose watchdog the others rely on runs nothing without a lease.
-        // Otherwise no node can take a running group without powering this machine off first.
+        // If the other nodes rely on this node's watchdog, nothing may run here without a lease
+        // (R13, H18). Without a watchdog the groups may stay, because no node can take them without
+        // powering this machine off first.
         let lapsed = watchdog.lease_protects(view) && !view.lease_lasts();
         let ending = shutdown_wants_stop(view);
         let mut wants: SortedMap<GroupId, Want> = SortedMap::new();
@@ -139,10 +141,10 @@ impl LocalGroups {
         if let Some((incarnation, number)) = record.failures_counted.get(&view.env.id)
             && *incarnation == view.env.incarnation
         {
-            // These failures were counted in a record that this node missed. Any that the present
-            // record lacks were cleared in between. The record keeps nothing for a dropped group
-            // without an owner, nor a former owner's failed stop (R46), so their absence proves
-            // nothing there.
+            // These failures were counted in a record that this node missed. If the present record
+            // lacks one, it was cleared in between. Two kinds are never recorded, so their absence
+            // proves nothing: the failures of a dropped group without an owner, and a former
+            // owner's failed stop (R46).
             let counted = self.executor.failures().iter().filter(|f| f.number <= *number);
             let kept = |group: &GroupId, kind: FailureKind| {
                 (applied.cluster.group(group).is_some() || record.owner(group).is_some())
@@ -174,8 +176,8 @@ impl LocalGroups {
         wants
     }
 
-    /// I7: a grant may be older than this node's knowledge of its own role. Unknown is never a
-    /// role.
+    /// Whether this node holds the role that the group follows (I7). The grant alone does not show
+    /// that, because the role may have changed since. An unknown role does not count.
     pub(super) fn holds_followed_role(&self, group: &Group) -> bool {
         let Some(follow) = &group.follow else { return true };
         let held = self.roles.get(&follow.service).and_then(|report| report.role.as_ref());
@@ -204,8 +206,8 @@ impl LocalGroups {
     }
 }
 
-/// The groups in a maintenance of their own. The cluster goes on without a node that leaves, has
-/// lost its lease or has diverged, so such a node stops them all the same.
+/// The groups in a maintenance of their own. A node that leaves, has lost its lease or has diverged
+/// ignores such a maintenance and stops the groups, because the cluster goes on without that node.
 fn maintained_here(view: View<'_>, record: &Record, lapsed: bool) -> SortedSet<GroupId> {
     if lapsed || view.members.is_leaving() || view.members.is_refused() || view.fork().is_some() {
         return SortedSet::new();

@@ -32,11 +32,11 @@ pub(crate) struct Instance {
     pub(crate) last_packet: Time,
     /// The number of this node's first packet after it met the instance.
     mark: u64,
-    /// It has answered this node, so its packets are no recording (H29).
+    /// The instance has answered this node, so its packets are not replayed ones (H29).
     pub(crate) proven: bool,
-    /// It ran at the same time as the admitted instance, so it is no restart of that one.
+    /// The instance ran at the same time as the admitted one, so it cannot be a restart.
     pub(crate) duplicate: bool,
-    /// The event about it has been logged.
+    /// The event about this duplicate has been logged.
     pub(crate) reported: bool,
     pub(crate) heartbeat: Option<Description>,
 }
@@ -44,11 +44,11 @@ pub(crate) struct Instance {
 /// What an instance's newest heartbeat says about it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Description {
-    /// It has applied a committed record: a coordinator has admitted it.
+    /// The instance has applied a committed record, so a coordinator has admitted it.
     pub(crate) in_service: bool,
     pub(crate) stamp: Stamp,
     pub(crate) store: StoreId,
-    /// Its machine's boot clock.
+    /// The send time, by the boot clock of the instance's machine.
     pub(crate) sent: Time,
 }
 
@@ -131,9 +131,11 @@ impl Instances {
         }
         let (lock, sent) = (self.lock, self.newest_sent.map_or(now, |(_, here)| here));
         for other in self.others.iter_mut().filter(|other| !other.shares(lock)) {
-            // It has received a packet that this node sent after meeting the other one.
+            // The admitted instance has received a packet that this node sent after meeting the
+            // other instance.
             let certain = other.proven && packet.seen >= other.mark;
-            // Where both have one address, one of them may receive nothing. Then only time tells.
+            // If both instances have the same address, one may receive nothing. Then only a long
+            // overlap shows that both run.
             let lasting = other.last_packet.since(other.first_packet) >= deadtime * 2
                 && now.since(other.last_packet) < deadtime;
             // Packets from before a reboot may arrive long after it.

@@ -40,8 +40,8 @@ impl Membership {
     }
 
     /// Whether an instance that has just answered this node may replace the admitted one.
-    /// `is_dispensable`: this node coordinates, that one owns nothing, and a quorum is there
-    /// without it.
+    /// `is_dispensable` means that this node coordinates, the admitted instance owns nothing, and
+    /// the other voters are a quorum.
     pub(crate) fn may_admit(
         &self,
         env: &Env,
@@ -126,9 +126,11 @@ impl Membership {
         self.send_answer(name, incarnation, packet, message, out);
     }
 
+    /// Whether the admitted instance is ignored, because it is not in service while another
+    /// instance that is in service keeps sending.
+    ///
     /// A daemon that has just started admits the first instance that answers. That may be the
-    /// duplicate, while the original has the same address and so receives nothing. The admitted
-    /// instance is ignored while it is not in service and another one that is keeps sending.
+    /// duplicate, if the original has the same address and so receives nothing.
     pub(crate) fn is_contested(&self, env: &Env, name: &NodeId) -> bool {
         let Some(peer) = self.peers.get(name) else { return false };
         let stamp = peer.heartbeat.as_ref().map(|beat| beat.stamp).unwrap_or_default();
@@ -142,8 +144,8 @@ impl Membership {
             && peer.instances.sending(env.now, env.timing.deadtime).any(outranks)
     }
 
-    /// Whether this node ignores a request for its vote. For a little more than a keepalive after
-    /// its start it may not have received a heartbeat from the original yet.
+    /// Whether this node ignores a request for its vote. During the first keepalive after this
+    /// daemon's start, and a little longer, the original's heartbeat may not have arrived yet.
     pub(super) fn withholds_vote(&self, env: &Env, candidate: &NodeId) -> bool {
         let just_started = env.now.since(env.started) * 2 < env.timing.keepalive * 3;
         self.is_refused() || (just_started && !self.peers.get(candidate).is_some_and(is_in_service))
@@ -201,7 +203,8 @@ impl Membership {
         })
     }
 
-    /// The duplicates that this node sees, that its peers see of it, and itself if it is one.
+    /// Lists the node names that two daemons use. This node's own name is included if it was
+    /// refused, or if a peer reports a clone of it.
     pub(crate) fn duplicates(&self, env: &Env, now: Time) -> Vec<Duplicate> {
         let own = self.own_instance.refused_for.map(|first| Duplicate {
             node: env.id.clone(),

@@ -15,9 +15,9 @@ use crate::types::time::{Span, Time, whole};
 /// What a heartbeat has shown about its sender.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct HeartbeatNews {
-    /// No later heartbeat has overtaken it.
+    /// No later heartbeat of the sender has arrived before this one.
     pub(crate) newer: bool,
-    /// It differs from the last one in something that planning reads.
+    /// The heartbeat differs from the last one in something that planning reads.
     pub(crate) changed: bool,
 }
 
@@ -51,8 +51,8 @@ impl Membership {
         self.next_heartbeat += Span(env.timing.keepalive.0 / 16);
     }
 
-    /// The peer orders heartbeats by their time. Two of one moment could be swapped, and look like
-    /// a restored disk (H20).
+    /// Whether a heartbeat may be sent now. The peer orders heartbeats by their send time. Two with
+    /// the same time could arrive swapped, which would look like a restored disk (H20).
     pub(crate) fn may_send_heartbeat(&self, env: &Env, to: &NodeId) -> bool {
         !env.is_witness_store(to)
             && self.peers.get(to).is_some_and(|peer| peer.beat_sent != Some(env.now))
@@ -175,7 +175,8 @@ impl Membership {
         Some(now.since(self.next_heartbeat))
     }
 
-    /// The first of several such reports in a row keeps its time.
+    /// Notes what the peer's fencing device reports. A series of "off" reports keeps the time of
+    /// the first.
     pub(crate) fn note_power(&mut self, name: &NodeId, off: Option<ReportedOff>) {
         if let Some(peer) = self.peers.get_mut(name) {
             let first = peer.reported_off;
@@ -251,7 +252,8 @@ impl Membership {
         }
     }
 
-    /// A packet that its sender's farewell has overtaken is no sign of life.
+    /// Whether this instance has sent its farewell. A delayed packet of such an instance is no sign
+    /// of life.
     pub(crate) fn has_ended(&self, name: &NodeId, instance: Incarnation) -> bool {
         self.peers.get(name).is_some_and(|it| it.ended == Some(instance))
     }

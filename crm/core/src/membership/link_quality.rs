@@ -28,8 +28,8 @@ pub(crate) struct Link {
     /// At the last heartbeat both sides had a configuration in force.
     settled: bool,
     pub(crate) down_reported: bool,
-    /// When the peer last received a heartbeat on this link, by its own account. It is never
-    /// earlier than the moment from which its heartbeats have arrived without a break.
+    /// When the peer last received a heartbeat on this link, according to the peer. The time is
+    /// never earlier than the start of the peer's current unbroken series of heartbeats.
     answered: Option<Time>,
     /// The peer's last heartbeat showed that it had received none for the dead time.
     one_way: bool,
@@ -83,7 +83,7 @@ impl Link {
         let was_settled = std::mem::replace(&mut self.settled, settled);
         if let Some((_, before)) = self.last_sent.filter(|_| settled && was_settled) {
             let gap = now.since(before);
-            // A longer one counts only if the peer's other links were silent too.
+            // A gap of a dead time or more counts only if the peer's other links were silent too.
             if gap < deadtime && gap > self.longest_gap {
                 self.longest_gap = gap;
             }

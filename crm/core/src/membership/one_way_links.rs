@@ -32,7 +32,8 @@ impl Membership {
         let one_way = state.is_one_way(now, deadtime);
         peer.cut_off &= one_way;
         if peer.cut_off {
-            // It is ignored, but this node's heartbeats must still show that it is received.
+            // The peer is ignored, but this node's heartbeats must still show that its packets
+            // arrive.
             state.beat(now, (beat.beat, beat.sent), deadtime, false);
         }
         let is_lost_there = !peer.cut_off && !beat.hears.contains(&env.id);

@@ -14,7 +14,7 @@ pub(crate) struct Peer {
     pub(crate) session: Session,
     pub(crate) instances: Instances,
     pub(crate) links: Vec<Link>,
-    /// It sends but receives nothing, so it counts as lost and its packets are ignored (R28).
+    /// The peer sends but receives nothing, so it counts as lost and its packets are ignored (R28).
     pub(crate) cut_off: bool,
     /// Last packet that proved both directions, on any link.
     pub(crate) heard: Option<Time>,
@@ -23,7 +23,8 @@ pub(crate) struct Peer {
     /// The failure detector's verdict: a packet has arrived within the deadtime.
     pub(crate) alive: bool,
     pub(crate) late: bool,
-    /// What its fencing device has said during the present silence. This only ends waits (R40).
+    /// What the peer's fencing device has reported during the present silence. The report only ends
+    /// waits (R40).
     pub(crate) reported_off: Option<ReportedOff>,
     /// Since when it has been alive without a break.
     pub(crate) alive_since: Time,
@@ -47,8 +48,8 @@ pub(crate) struct Peer {
     pub(crate) forked: bool,
     /// Its store and the highest write counter that any of its instances has reported (H20).
     pub(crate) writes: Option<(StoreId, u64)>,
-    /// That counter went back: its disk was restored, and it may have forgotten how it voted
-    /// (H20).
+    /// The write counter went back: the peer's disk was restored, and the peer may have forgotten
+    /// its vote (H20).
     pub(crate) rolled_back: bool,
     /// Its unsupported protocol version has been reported.
     pub(crate) version_refused: bool,
@@ -56,7 +57,7 @@ pub(crate) struct Peer {
     pub(crate) proposed_at: Option<Time>,
     /// When a heartbeat was last sent to it.
     pub(crate) beat_sent: Option<Time>,
-    /// This daemon instance has said that it ends.
+    /// The daemon instance that has sent its farewell.
     pub(crate) ended: Option<Incarnation>,
 }
 
@@ -142,9 +143,9 @@ impl Peer {
         }
     }
 
-    /// H20: notes the peer's reports about its store, in the order sent. Returns whether this
-    /// shows, for the first time, that the store is older than it was. Another store is another
-    /// voter (R18).
+    /// Notes the peer's reports about its store, in the order sent. Returns true for the first
+    /// report that shows a rollback of the store (H20). A different store is no rollback: it counts
+    /// as a different voter (R18).
     pub(crate) fn note_writes(&mut self, store: StoreId, writes: u64) -> bool {
         // This instance has written nothing to its disk yet.
         if writes == 0 {

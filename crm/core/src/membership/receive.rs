@@ -16,7 +16,7 @@ use crate::types::id::{Incarnation, LinkId, NodeId};
 /// The most peers that a daemon without a configuration remembers.
 const UNKNOWN_NODES_MAX: usize = 64;
 
-/// Who has sent a packet.
+/// The sender of a packet.
 pub(crate) enum Sender {
     /// The packet has been dropped or answered, and needs nothing more.
     Ignored,
@@ -105,8 +105,8 @@ impl Membership {
             }
             PacketVerdict::Replay => {
                 let Some(peer) = self.peers.get(from) else { return Sender::Ignored };
-                // A packet sent on every link shows where its sender is on each; a recorded packet
-                // is never the newest.
+                // A packet that was sent on every link shows the sender's address on each. A
+                // replayed packet is never the newest.
                 let newest = peer.session.seen(incarnation) == packet.number;
                 self.accepted = copy && newest && peer.session.live() == Some(incarnation);
                 let count =
@@ -133,7 +133,7 @@ impl Membership {
         self.accepted = true;
         self.show_version(from, packet.minor_highest);
 
-        // All paths to a peer of one link, such as the witness, are that link.
+        // If a peer has one link, as the witness has, every path counts as that link.
         let one = self.peers.get(from).is_some_and(|peer| peer.links.len() == 1);
         Some(if one { LinkId(0) } else { link })
     }

@@ -99,8 +99,9 @@ impl Membership {
         }
         own.remembered = own.remembered.max(remembered);
 
-        // The counter waits for a peer, so a reverted node cannot catch up while it is alone. After
-        // a rollback it stays behind, as the evidence, until the record has the marks.
+        // The counter advances only when a peer confirms it, so a reverted node cannot catch up
+        // while alone. After a rollback the counter stays behind, as evidence, until the record has
+        // the stale marks.
         if own.remembered > counters.own && applied.is_some_and(|it| has_marks(env, it)) {
             counters.own = own.remembered;
             own.next_write = env.now;
@@ -118,7 +119,8 @@ impl Membership {
         }
     }
 
-    /// A peer that has seen a packet which this daemon instance has not sent yet knows its future.
+    /// Detects that this daemon was resumed from a snapshot: a peer has seen a packet number that
+    /// this instance has not sent yet.
     pub(crate) fn compare_packet_number(
         &mut self,
         env: &Env,

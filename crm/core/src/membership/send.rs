@@ -54,7 +54,7 @@ impl Membership {
         message: Message,
         out: &mut Outbox<Effect>,
     ) {
-        // Every version knows a Hello, also where the record in force takes a newer one.
+        // Every version understands a Hello, even if the record in force needs a newer version.
         let minor_lowest = if message == Message::Hello { MINOR_LOWEST } else { self.minor_lowest };
         let Some(peer) = self.peers.get(to).filter(|_| !self.is_memory_reverted()) else { return };
 

@@ -129,7 +129,8 @@ impl Session {
     pub(crate) fn admit(&mut self, incarnation: Incarnation, next_number: u64) {
         let at = self.pending.iter().position(|(run, _)| run.incarnation == incarnation);
         let mut admitted = at.and_then(|at| self.pending.remove(at)).map(|(run, _)| run);
-        // It may have been live before a clone replaced it, and that window is forgotten.
+        // The incarnation may have been live before a clone replaced it, and its replay window from
+        // that time is forgotten.
         if let Some(run) = &mut admitted
             && self.live.is_some()
         {

@@ -45,7 +45,8 @@ struct UnknownNode {
     /// The stamp of its newest record.
     stamp: Stamp,
     heard: Time,
-    /// When it last showed that it receives this node, with a message other than a Join.
+    /// When the node last sent a message other than a Join, which shows that it receives this
+    /// node's packets.
     speaks: Option<Time>,
     answered: Option<Time>,
     reported: Option<Time>,

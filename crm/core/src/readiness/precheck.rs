@@ -95,7 +95,7 @@ impl Edit<'_> {
                 is_unknown && it.spec.claimed(ClaimKind::Address).all(|it| !self.has_address(&it));
             it.probe = it.is_new && order.word.roles.is_none() && self.can_be_probed(&it.spec);
         }
-        // The commands of the services that it needs stay.
+        // The `validate` commands of the services that the group needs are kept.
         order.resources.splice(..group.resources.len(), own);
 
         let changed = group
@@ -118,7 +118,8 @@ impl Edit<'_> {
         order
     }
 
-    /// Whether the edit starts what this probe may ask, so that a failure now would show nothing.
+    /// Whether the edit starts something that this probe may query. A failure before the edit would
+    /// then prove nothing.
     fn may_start_target_of(&self, probe: &Probe) -> bool {
         let target = match probe {
             Probe::Tcp { address } | Probe::Http(HttpProbe { address, .. }) => vec![address.ip()],
@@ -151,8 +152,9 @@ impl Edit<'_> {
             })
     }
 
-    /// Whether a new resource that is found running cannot be one of the cluster's. The status
-    /// check of replicated data would bring them up.
+    /// Whether a new resource can be probed for a foreign copy: if it is found running, it cannot
+    /// be one of the cluster's resources. Replicated data are not probed, because their status
+    /// check would bring them up.
     fn can_be_probed(&self, new: &Resource) -> bool {
         let is_replaced = |id: &GroupId, old: &Resource| {
             let now = self.new.all_groups().filter(|it| it.id == *id);

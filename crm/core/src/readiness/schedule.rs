@@ -56,10 +56,10 @@ pub(crate) struct ReadinessChecks {
 #[derive(Clone, Debug)]
 struct Check {
     due: Time,
-    /// The last result counts until then. Without one: since when it is missing.
+    /// When the last result expires. Without a result: since when one has been missing.
     expires: Time,
     last: Option<Findings>,
-    /// Those with which the last result was found.
+    /// The owners of the data, as they were known for the last result.
     data_owners: SortedMap<ResourceId, String>,
 }
 
@@ -378,7 +378,7 @@ fn subjects(view: View<'_>, cluster: &Arc<Cluster>) -> Vec<Subject> {
     [Subject::Node].into_iter().chain(files).chain(groups).collect()
 }
 
-/// Whether a result under one configuration says nothing about the other.
+/// Whether a result under one configuration is invalid under the other.
 fn differs<'a>(subject: &Subject, old: &'a Arc<Cluster>, new: &'a Arc<Cluster>) -> bool {
     if Arc::ptr_eq(old, new) {
         return false;

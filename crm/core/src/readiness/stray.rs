@@ -80,8 +80,8 @@ fn rightful_resources(
     groups.chain(everywhere).chain(services.map(Service::server)).collect()
 }
 
-/// Not in maintenance, not on outdated knowledge, and not if the group is on its way here: then
-/// this node adopts the copy.
+/// Whether this node may stop a second copy. It may not during a maintenance, or by an outdated
+/// record. Nor may it if the group is on its way here, because the node then adopts the copy.
 fn may_stop_copy(view: View<'_>, cluster: &Cluster, group: &Group) -> bool {
     let Some(record) = view.applied().map(|applied| &applied.record) else {
         return false;
@@ -99,9 +99,9 @@ fn may_stop_copy(view: View<'_>, cluster: &Cluster, group: &Group) -> bool {
     !intents.in_maintenance(&group.id) && record.stamp == view.stamp() && !comes_here
 }
 
-/// Whether the administrator's `check` replaces a script's status. It may ask the group's address,
-/// or match another process. It would then report a copy after the stop too, and that failed stop
-/// would get this node fenced.
+/// Whether the administrator's `check` replaces a script's status. Such a check may query the
+/// group's address, or match another process. It would then still report a copy after the stop, and
+/// that failed stop would get this node fenced.
 pub(super) fn has_own_status(resource: &Resource) -> bool {
     is_script(resource) && resource.params.contains_key("check")
 }

@@ -23,9 +23,9 @@ pub(crate) struct Candidates<'a> {
     pub(crate) ledger: &'a Ledger,
     /// The primary holds its grant, and is not told to stop.
     pub(crate) held: bool,
-    /// The nodes that are online, each with its last look.
+    /// The nodes that are online, each with the result of its last status check.
     pub(crate) copies: SortedMap<&'a NodeId, Option<&'a CopyReport>>,
-    /// Those of them that neither an operator nor a failure keeps from the role.
+    /// The online nodes that neither an operator nor a failure keeps from the role.
     pub(crate) usable: SortedSet<&'a NodeId>,
     /// The primary's node is about to come online.
     pub(crate) primary_expected: bool,
@@ -41,7 +41,7 @@ pub(crate) struct Election {
 }
 
 impl Election {
-    /// Of a service that has no ledger yet.
+    /// The election for a service that has no ledger yet.
     pub(crate) fn before_init(service: &Service) -> Election {
         let why = format!("`crm service init {}` has not named the first primary yet", service.id);
         let mut election = Election::default();
@@ -88,7 +88,8 @@ impl Candidates<'_> {
                 self.compare(vacant, &mut election);
                 election.is_final = true;
             }
-            // The standbys cannot stream while the primary stops. That is nothing against them.
+            // The standbys cannot stream while the primary stops, so that does not count against
+            // them.
             _ => self.others().for_each(|(node, _)| election.note(node, self.recorded(node))),
         }
         election
@@ -123,8 +124,8 @@ impl Candidates<'_> {
         })
     }
 
-    /// Whether every node that matters has answered since the old primary was proved to write no
-    /// more. Each look has a timeout, and one that fails is an answer.
+    /// Whether every node that matters has answered since the old primary was proved to have
+    /// stopped writing. Each status check has a timeout, and a failed check counts as an answer.
     fn all_have_reported(&self, vacant: Stamp) -> bool {
         let has_successor = self.ledger.all(SyncState::InSync).next().is_some();
         // A data directory that was empty may have been filled by a restore since.

@@ -59,11 +59,11 @@ impl StandbyTracker {
         let attribute = |name: &str| result.attributes.get(name).map_or("", String::as_str);
         let (max_bytes, max_age) = service.lag_limits();
         let Some(position) = Position::parse(attribute("position")) else {
-            // The server refuses the agent, and its standbys may fall behind unseen.
+            // The server refuses the agent's connection, so its standbys may fall behind unnoticed.
             if self.marks.back().is_some_and(|(at, _)| now.since(*at) > max_age) {
                 self.streams.values_mut().for_each(|stream| stream.near = Some(false));
             }
-            // The commits that wait for them may be what holds every connection.
+            // Commits that wait for the standbys may be occupying every connection.
             let waited = attribute("frozen_ms").parse::<u32>().map(|it| Span::millis(it.into()));
             if waited.is_ok_and(|waited| waited >= LONGEST_BLIND_WAIT) {
                 for stream in self.streams.values_mut() {

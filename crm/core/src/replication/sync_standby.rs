@@ -21,7 +21,7 @@ pub(crate) struct Evidence<'a> {
     pub(crate) stream: Stream,
     /// The report of the standby's own node.
     pub(crate) copy: Option<&'a CopyReport>,
-    /// Its node is silent, or runs no standby. The primary notices that much later.
+    /// The standby's node is silent, or runs no standby. The primary notices that much later.
     pub(crate) away: bool,
     /// The primary waits for another standby that streams.
     pub(crate) replaced: bool,
@@ -51,9 +51,9 @@ pub(crate) fn is_far_behind(copy: &CopyReport, primary: &CopyReport, service: &S
     written.0.saturating_sub(received.0) > max_bytes
 }
 
-/// With `sync: off`: notes in the record `next` which standbys have stopped streaming. The primary's
-/// death looks the same to them, so they count as disconnected only once the primary has passed a
-/// status check that began under that record.
+/// With `sync: off`: notes in the record `next` which standbys have stopped streaming. A standby
+/// also stops streaming when the primary dies. So it counts as disconnected only once the primary
+/// has passed a status check that began under that record.
 pub(crate) fn note_interruptions<'a>(
     ledger: &mut Ledger,
     copy_of: impl Fn(&NodeId) -> Option<&'a CopyReport>,
@@ -76,8 +76,8 @@ pub(crate) fn settle(
 ) -> Option<Standby> {
     let Evidence { stream, copy, away, replaced } = evidence;
     let checks = Rule::StandbyIsIdentified.holds();
-    // That the standby does not stream refutes nothing: it is the first sign of the primary's death
-    // too.
+    // A standby is not refuted just because it does not stream: that is also the first sign of the
+    // primary's death.
     let refuted = checks && (stream.duplicated || copy.is_some_and(|copy| copy.behind));
     let confirmed = !checks || (!refuted && copy.is_some_and(|copy| copy.streams));
     let anew = |standing| Some(Standby { standing, since: next });

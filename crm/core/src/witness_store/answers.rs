@@ -18,7 +18,7 @@ use std::sync::Arc;
 const TRIES: u32 = 3;
 /// More conflicts in a row count as a failure.
 const CONFLICTS_MAX: u32 = 4;
-/// The pause between two challenges doubles this often, from half a lease on.
+/// The pause between two challenges begins at half a lease, and doubles this many times.
 const CHALLENGE_DOUBLINGS: u32 = 2;
 
 impl StoreClient {

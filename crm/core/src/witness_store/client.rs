@@ -96,7 +96,7 @@ pub(super) struct OpenRequest {
     pub(super) kind: RequestKind,
     pub(super) sent: Time,
     pub(super) until: Time,
-    /// It gives way when the witness's vote is needed.
+    /// A probe is abandoned when the witness's vote is needed.
     pub(super) is_probe: bool,
 }
 

@@ -21,7 +21,7 @@ pub(super) struct CrossCheck {
     /// This node's last confirmed write, and when the next one is due.
     pub(super) written: Option<StoreWrite>,
     pub(super) write_at: Time,
-    /// The last write of each peer that was looked for.
+    /// The last write of each peer that this node has checked, and the result.
     pub(super) checked: SortedMap<NodeId, (StoreWrite, Finding)>,
     pub(super) answered_since_leave: SortedSet<NodeId>,
     /// The unchecked writes and the leaving nodes that were known when the last request was sent.
@@ -52,7 +52,8 @@ impl StoreClient {
         self.is_disqualified() || self.peer_with_another_copy(view).is_some()
     }
 
-    /// A race is lost only sometimes, so a test that passes later would prove nothing.
+    /// Whether the store has ever accepted conflicting writes. A race shows only sometimes, so a
+    /// later test that passes would prove nothing.
     pub(super) fn is_disqualified(&self) -> bool {
         self.failure.as_ref().is_some_and(|it| it.kind == StoreFault::NoCompareAndSwap)
     }

@@ -41,8 +41,9 @@ impl StoreClient {
             }
             let nodes_answer =
                 if view.nodes_are_a_quorum() { since + timing.keepalive } else { since };
-            // After a dead time, a coordinator that misses this node has put its name into the
-            // value. If this node's own name is there, it was alone, and its watchdog cannot wait.
+            // After a dead time, a coordinator that cannot reach this node has written its name
+            // into the value. If the value holds this node's own name, this node was alone, and
+            // must renew its lease before its watchdog fires.
             let holds = self.value().is_some_and(|it| it.holder.as_ref() == Some(&view.env.id));
             let listened = view.env.started + if holds { Span::ZERO } else { timing.deadtime };
             let quiet = self.challenge.quiet_until.unwrap_or(now);
@@ -50,7 +51,8 @@ impl StoreClient {
             return if now >= from { (asked, None) } else { (None, Some(from)) };
         }
 
-        // One lost heartbeat is no reason yet, but the followers must not stand before this.
+        // One lost heartbeat is no reason to use the store, but the wait must end before the
+        // followers stand.
         let patience = (timing.warntime + timing.keepalive).min(timing.deadtime);
         let votes = view.voting_identity().is_some();
         let lease_from = votes.then(|| view.followed_by_nodes_at().map_or(now, |at| at + patience));
@@ -65,7 +67,7 @@ impl StoreClient {
         (accept.then_some(Demand::Accept(stamp)), next)
     }
 
-    /// The same, if that answer arrived within `span`.
+    /// Whether the store has confirmed this node's epoch in an answer that arrived within `span`.
     pub(crate) fn store_confirmed_within(&self, view: View<'_>, span: Span) -> Option<NodeId> {
         let (at, _) = self.answered?;
         view.confirming_store().filter(|_| view.env.now.since(at) <= span)
@@ -182,8 +184,8 @@ fn durable_proposal(view: View<'_>) -> Option<Message> {
     Some(Message::Propose { epoch, record: Box::new(record.clone()) })
 }
 
-/// Beside a single node, the store would be needed for every decision, and its loss would stop
-/// them.
+/// Whether the record has enough nodes for a store to join. Beside a single node, every decision
+/// would need the store, and its loss would stop the cluster.
 fn may_admit_a_store(record: &Record) -> bool {
     record.voters.len() >= 2 && !record.voters.contains_key(&NodeId::new(WITNESS))
 }

@@ -119,7 +119,8 @@ impl StoreClient {
     }
 
     /// Whether a probe is due early: this node has just been elected, the record names a voter that
-    /// it has not looked for, or it can remove a holder that would delay the next election.
+    /// the store has not been checked for, or this node can remove a holder that would delay the
+    /// next election.
     fn has_news_for_the_store(&self, view: View<'_>) -> bool {
         let voter = view.voting_identity();
         let is_held = view.coordinating().zip(self.value()).is_some_and(|(coordinator, value)| {

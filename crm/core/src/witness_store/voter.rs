@@ -13,7 +13,7 @@ use crate::types::time::Time;
 /// What a witness does with one message.
 pub(super) struct Reaction {
     pub(super) stored: Stored,
-    /// They are true only once `stored` is in the store.
+    /// The replies are valid only once `stored` has been written to the store.
     pub(super) replies: Vec<Message>,
     /// The message holds a record that does not descend from the witness's committed one (H35).
     pub(super) diverged: bool,

@@ -380,8 +380,8 @@ impl Consensus {
         }
 
         if best.voters.get(&env.id) != Some(&self.store.newest.store) {
-            // The voter that sent that record waits for one election: this node must not stand
-            // before it does, or neither is ever elected.
+            // The voter that sent that record waits for the length of one election. This node must
+            // not stand before that voter does, or neither is ever elected.
             self.election.role = Role::Follower;
             let wait = env.timing.election * 2;
             self.election.stand_at = Some(env.now + wait + Span(self.spread(wait.0.max(1))));

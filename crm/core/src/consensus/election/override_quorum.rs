@@ -65,7 +65,8 @@ impl View<'_> {
     pub(in crate::consensus) fn has_missed_a_confirmation(self, record: &Record) -> bool {
         let reachable = self.peers().values().filter(|peer| peer.alive && !peer.forked);
         let mut beats = reachable.filter_map(|peer| peer.heartbeat.as_ref());
-        // A side that has gone on too yields only to one that is at work, or both would wait.
+        // If this side has also continued by a confirmation, it yields only to a side that is
+        // working. Otherwise both sides would wait.
         let may_yield = |beat: &Heartbeat| {
             beat.coordinator.is_some()
                 || !beat.serving.is_empty()

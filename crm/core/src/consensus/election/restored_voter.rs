@@ -11,8 +11,8 @@ use crate::data::record::Record;
 use crate::membership::peer::Peer;
 
 impl<'a> View<'a> {
-    /// The record's only voter, if it is another node, and all nodes have heard each other for so long
-    /// that it would have been elected.
+    /// The record's only voter, if that is another node which should have been elected by now,
+    /// because all nodes have been reachable for long enough.
     fn idle_voter(self, record: &Record) -> Option<&'a Heartbeat> {
         let timing = &self.env.timing;
         let wait = timing.initdead.max(timing.deadtime) + timing.election * 4;

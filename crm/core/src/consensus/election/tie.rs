@@ -148,8 +148,9 @@ impl View<'_> {
         })
     }
 
-    /// The peers that receive nothing are about to fence this node in a tie. If this node has the
-    /// first turn, it counts them as lost and uses that turn, as it would after a cut link.
+    /// The peers that receive nothing from this node, and so are about to fence it in a tie. If
+    /// this node has the first turn, it counts those peers as lost and uses that turn, as after a
+    /// cut link.
     pub(crate) fn peers_to_cut_off(self) -> Vec<NodeId> {
         let (Some(record), Some(cluster)) = (self.record(), self.env.config.as_ref()) else {
             return Vec::new();

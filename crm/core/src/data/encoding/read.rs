@@ -324,8 +324,8 @@ impl<'de> Fields<'_, 'de> {
 impl<'de> de::SeqAccess<'de> for &mut Fields<'_, 'de> {
     type Error = Error;
 
-    /// `None` for a field that is not there: it has its default then, and the next one is asked for
-    /// all the same.
+    /// Returns `None` for a missing field, which then gets its default. The caller still asks for
+    /// the next field.
     fn next_element_seed<T: DeserializeSeed<'de>>(
         &mut self,
         seed: T,

@@ -111,7 +111,7 @@ impl ReadinessOrder {
         probes: bool,
     ) -> ReadinessOrder {
         let mut order = ReadinessOrder::new(Subject::Group(group.id.clone()), at, cluster);
-        // The server of a managed service runs on its standbys by right.
+        // The server of a managed service is meant to run on its standbys, so it is no second copy.
         let service = cluster.managed_by(&group.id);
         order.word.roles = service
             .map(|service| RoleOrder { peers: cluster.peers_of(service), ..RoleOrder::default() });
@@ -119,8 +119,8 @@ impl ReadinessOrder {
         for it in &mut order.resources {
             it.may_run = group.may_run_on(node);
             it.validate &= it.may_run;
-            // The executor keeps checking what is observed everywhere. Its proof does not cover the
-            // other mounts of a disk.
+            // Skip resources that the executor already polls on every node. Always probe a disk:
+            // the executor would not notice a mount at another path.
             it.probe = (probes || it.spec.disk_mount().is_some())
                 && service.is_none()
                 && !it.spec.observe_everywhere

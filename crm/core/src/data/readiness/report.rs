@@ -44,8 +44,8 @@ impl Readiness {
         self.faults().iter().any(ReadinessFault::is_copy_left_running)
     }
 
-    /// The first fault that speaks against starting the group there. A second copy does not: it
-    /// ends when its node gets the group.
+    /// The first fault that speaks against starting the group there. A second copy is no such
+    /// fault, because it stops being one when its node gets the group.
     #[must_use]
     pub fn obstacle(&self) -> Option<&ReadinessFault> {
         self.faults().iter().find(|fault| !matches!(fault, ReadinessFault::SecondCopy { .. }))
@@ -158,9 +158,11 @@ pub struct SetupFault {
 pub struct NodeFindings {
     pub faults: Vec<ReadinessFault>,
     pub links: SortedSet<LinkFinding>,
-    /// It is not among the `faults`, because the node can still run groups.
+    /// A fault of the watchdog. It is not among the `faults`, because the node can still run
+    /// groups.
     pub watchdog: Option<WatchdogFault>,
-    /// About its fencing and the groups that it owns. These do not make it unfit either.
+    /// Faults in the set-up of the node's fencing and of its own groups. These do not make the node
+    /// unfit either.
     pub setup: Vec<SetupFault>,
 }
 

@@ -11,16 +11,16 @@ pub struct ResourceOrder {
     pub spec: Arc<Resource>,
     /// Call its agent's `validate`.
     pub validate: bool,
-    /// This node may run the group. If not, it only looks for a second copy.
+    /// This node may run the group. If not, the check only searches for a second copy.
     pub may_run: bool,
     /// Call `status`, to find a copy that the cluster has not started.
     pub probe: bool,
     pub absent: AbsentParts,
-    /// It runs here by this very definition.
+    /// The resource runs here by exactly this definition.
     pub runs: bool,
-    /// An edit adds or changes it, so no status check has judged it on this node.
+    /// An edit adds or changes the resource, so no status check has run for it on this node.
     pub is_edited: bool,
-    /// The cluster has had nothing like it, so what it claims must be free.
+    /// The cluster has had no similar resource, so the objects that this one claims must be free.
     pub is_new: bool,
     /// The definition by which it runs here until the edit.
     pub replaces: Option<Arc<Resource>>,
@@ -137,7 +137,8 @@ fn bases<'a>(cluster: &'a Cluster, group: &Group) -> impl Iterator<Item = &'a Re
     found.into_iter().flat_map(|base| &base.resources)
 }
 
-/// Those that its agent claims. A systemd mount unit is named after its mount point.
+/// The mount points that the resource's agent claims. A systemd mount unit is named after its mount
+/// point.
 fn mount_points(resource: &Resource) -> impl Iterator<Item = String> + use<> {
     let is_unit = resource.agent.class == AgentClass::Systemd;
     let name = resource.agent.name.strip_suffix(".mount").filter(|_| is_unit);
@@ -145,8 +146,9 @@ fn mount_points(resource: &Resource) -> impl Iterator<Item = String> + use<> {
     resource.claimed(ClaimKind::MountPoint).chain(of_unit)
 }
 
-/// DRBD, a volume group or an iSCSI session. Their agents do not say so, but none of them is an
-/// address or a mount.
+/// Whether the resource may provide a block device, as DRBD, a volume group or an iSCSI session
+/// does. Agents do not declare that, so any resource with state counts, except addresses and
+/// mounts.
 fn may_provide_a_device(resource: &Resource) -> bool {
     let is = |kind| resource.claims_a(kind);
     !resource.stateless && !is(ClaimKind::Address) && !is(ClaimKind::MountPoint)

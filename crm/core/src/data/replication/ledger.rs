@@ -22,8 +22,8 @@ pub struct Ledger {
     /// The identifier that all copies of this database share. It is empty from an adoption until
     /// that primary has opened.
     pub system: String,
-    /// No node has held the grant since this record, or longer. Only a position that was read
-    /// under it, or later, is final.
+    /// No node has held the grant since this record at the latest. Only a position that was read
+    /// under this record, or a later one, is final.
     pub vacant: Option<Stamp>,
     /// The primary has reported that it takes writes. Until then no other copy is changed to
     /// follow it.
@@ -75,8 +75,8 @@ pub struct Ledger {
     pub restart_run: Option<Box<RestartRun>>,
     /// The data position for which the cluster has chosen this primary, until it has opened.
     pub chosen_position: Option<u64>,
-    /// Where the log ends of a primary that has stopped cleanly, and whose node has left. A standby
-    /// that has reached this point has everything.
+    /// The end of the log of a primary that has stopped cleanly, and whose node has left. A standby
+    /// that has reached this point has every commit.
     pub shutdown_point: Option<LogPoint>,
 }
 
@@ -227,8 +227,8 @@ impl Ledger {
         self.require_a_standby(service, since);
     }
 
-    /// With `sync: required` commits never wait for nobody. They wait for all others until one of
-    /// them streams.
+    /// With `sync: required`, commits always wait for some standby. Until one streams, they wait
+    /// for all other nodes.
     pub(crate) fn require_a_standby(&mut self, service: &Service, since: Stamp) {
         self.paired |= !self.standbys.is_empty();
         if service.sync == SyncMode::Required && self.paired && self.standbys.is_empty() {
@@ -245,7 +245,7 @@ impl Ledger {
         self.promotions.last().is_some_and(|it| it.timeline >= timeline && it.node != self.primary)
     }
 
-    /// The primary has said that it takes writes, and on which timeline.
+    /// Notes that the primary takes writes, and on which timeline.
     pub(crate) fn open(&mut self, timeline: u32, fork: Option<Position>) {
         (self.opened, self.former, self.chosen_position) = (true, None, None);
         let promotion = Promotion { node: self.primary.clone(), timeline, fork };

@@ -41,7 +41,7 @@ impl fmt::Display for Position {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Server {
-    /// The last look failed. The server may run.
+    /// The last status check failed. The server may be running.
     #[default]
     Unknown,
     Stopped,
@@ -65,7 +65,7 @@ pub enum Data {
     Primary,
 }
 
-/// One look at one node's copy.
+/// The result of one status check of one node's copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CopyReport {
@@ -103,7 +103,7 @@ pub struct CopyReport {
     pub standbys: SortedMap<NodeId, Stream>,
     /// The end of the last complete record of a standby or a stopped server.
     pub end: Option<Position>,
-    /// It lacks log that had been acknowledged in this standby's name before the check began.
+    /// The copy lacks log that had been acknowledged in this standby's name before the check began.
     pub behind: bool,
     pub rollback: Option<Rollback>,
     /// The request for a restart under which the server has been stopped.
@@ -158,7 +158,8 @@ impl CopyReport {
             Some(PRIMARY) => Data::Primary,
             _ => Data::Unknown,
         };
-        // A server that has no connection left tells no role, and still has the one of its data.
+        // A server without a free connection reports no role. It still has the role that its data
+        // show.
         let server = match (result.outcome, text("role").or(text("data"))) {
             (OpOutcome::NotRunning, _) => Server::Stopped,
             (OpOutcome::Done, Some(PRIMARY)) => Server::Primary,

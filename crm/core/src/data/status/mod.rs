@@ -171,8 +171,8 @@ pub struct MiswiredDevice {
     /// Its level, such as `2`, or `2.1` under an `all:`.
     pub number: String,
     pub agent: String,
-    /// It can be asked for the power, so it can be trusted again without a change of the
-    /// configuration.
+    /// The device can be queried for the power state, so it can regain trust without a change of
+    /// the configuration.
     pub checkable: bool,
 }
 
@@ -379,13 +379,13 @@ pub struct GroupStatus {
     /// The names in its `needs`.
     #[serde(default)]
     pub needs: Vec<String>,
-    /// Those that its owner does not report as healthy.
+    /// The needs that the owner does not report as healthy.
     #[serde(default)]
     pub unmet_needs: Vec<UnmetNeed>,
     /// A check that fails on the owner, or cannot be run there.
     #[serde(default)]
     pub check_fault: Option<CheckFault>,
-    /// Of each reachable node that may run it, except its owner (I11).
+    /// The readiness of each reachable node that may run the group, except the owner (I11).
     #[serde(default)]
     pub readiness: SortedMap<NodeId, Readiness>,
     /// Why clients get no service although every resource runs.

@@ -17,11 +17,12 @@ impl Status {
         Redundancy { status: self, spared: None }.missing(&should_run)
     }
 
-    /// The one of these nodes that can be rebooted now, or the error that says what is missing.
-    /// Its own faults do not count, because the others have to serve. With no node left, all count.
+    /// The one of these nodes that can be rebooted now. The node's own faults do not count, because
+    /// the other nodes have to serve. If the list is empty, the faults of all nodes count.
     ///
     /// # Errors
-    /// None of them can be spared yet.
+    ///
+    /// No node can be spared yet. The error says what is missing.
     pub fn next_to_reboot(
         &self,
         nodes: &[NodeId],

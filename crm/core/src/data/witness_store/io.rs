@@ -5,8 +5,8 @@ use crate::model::WitnessStore;
 use crate::types::time::Span;
 use serde::{Deserialize, Serialize};
 
-/// The shell tries it once, and never queues it behind an earlier request. Late, repeated and
-/// missing answers are harmless.
+/// A request to the store. The shell tries it once, and never queues it behind an earlier request.
+/// Late, repeated and missing answers are harmless.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreRequest {
     pub id: u64,

@@ -36,7 +36,8 @@ pub(crate) struct Silence {
     /// stopped. The doubt ends when a peer that has received a newer heartbeat reports whether
     /// they were taken.
     doubt: Option<Doubt>,
-    /// Until then a claim may be an old one, which a later heartbeat in the queue withdraws.
+    /// Until this time a peer's claim may be outdated, because a later heartbeat in the queue may
+    /// withdraw it.
     catches_up_until: Option<Time>,
     /// When the tie-break address was pinged during this silence, and whether it answered.
     pinged: Option<(Time, bool)>,
@@ -51,10 +52,11 @@ struct Taken {
     from: Option<NodeId>,
     /// The group failed here and has not run since, so its owner may still have it.
     failed: bool,
-    /// Since when a coordinator could have granted it, if it was taken from no other node.
+    /// For a group that was taken from no other node: since when a coordinator could have granted
+    /// it.
     coordinated_since: Option<Time>,
-    /// While it is open which of the two nodes is cut off: when the group was taken, and from which
-    /// daemon instance. That instance gets it back.
+    /// Set while it is unknown which of the two nodes is cut off: when the group was taken, and
+    /// from which daemon instance. If the trial fails, that instance gets the group back.
     on_trial: Option<(Time, Incarnation)>,
 }
 
@@ -191,7 +193,8 @@ impl LocalGroups {
         }
     }
 
-    /// Where a majority may live elsewhere, it decides. Only the last node of a pair takes groups.
+    /// Whether this node may take groups on silence. Only the last node of a pair may: in a larger
+    /// cluster, a majority may exist elsewhere and decide.
     fn may_take_any(&self, view: View<'_>) -> bool {
         let Some((record, cluster)) = view.last_known_state() else { return false };
         cluster.fencing == Fencing::None
@@ -286,7 +289,8 @@ impl LocalGroups {
         true
     }
 
-    /// The fault that silenced its owner may also keep it from running here.
+    /// Whether the group cannot run here either. The fault that silenced the owner may affect this
+    /// node too.
     fn has_external_fault(&self, view: View<'_>, group: &Group) -> bool {
         self.report.eligible.get(&group.id).is_some_and(|answer| answer.eligible == Some(false))
             || !self.needs_allow_takeover(view, group)
@@ -295,7 +299,7 @@ impl LocalGroups {
     fn can_run(&self, view: View<'_>, group: &Group, record: &Record) -> bool {
         let id = &group.id;
         let liked = !group.only_preferred || group.prefer.contains(&view.env.id);
-        // I7: silence moves no address to a node without its role.
+        // A takeover on silence moves no address to a node that lacks the followed role (I7).
         liked
             && self.holds_followed_role(group)
             && !self.has_external_fault(view, group)

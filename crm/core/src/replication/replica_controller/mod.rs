@@ -31,7 +31,8 @@ use crm_collections::SortedMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Between two looks after a change. The pause doubles up to the service's interval.
+/// The first pause between two status checks after a change. It doubles up to the service's
+/// interval.
 const EAGER: Span = Span::millis(100);
 /// Why a node with a [`Rollback`] cannot be the primary.
 const ROLLED_BACK: &str = "its data went back in time, as after a restore from a backup";
@@ -107,7 +108,7 @@ struct Lead {
     names: SortedMap<NodeId, Stamp>,
     /// For a primary: the standbys that it is to wait for.
     awaited: Option<SyncOrder>,
-    /// For a primary: the record under which it has to show that it still runs.
+    /// For a primary: the record under which a status check must show that the primary still runs.
     interrupted: Option<Stamp>,
 }
 
@@ -132,7 +133,7 @@ struct OpenCall {
     op: OpId,
     action: Action,
     began: Time,
-    /// It serves the operation of the executor.
+    /// The call carries out the executor's operation.
     asked: bool,
     cancelled: bool,
     /// A status check for which a failover waits. It leaves the settings out.
@@ -142,7 +143,7 @@ struct OpenCall {
     awaited: SyncOrder,
     /// The positions that were known when it began.
     known: Option<Progress>,
-    /// It has ended, and the controller has not taken that in yet.
+    /// Set when the call has ended, until the controller has applied the result.
     result: Option<OpResult>,
 }
 
@@ -160,9 +161,9 @@ pub(crate) struct ReplicaController {
     /// coordinator learns the primary's final position no later than its stop.
     demoted: bool,
     open: Option<OpenCall>,
-    /// `None` before the first look.
+    /// `None` before the first status check.
     copy: Option<CopyReport>,
-    /// The last look is older than something that happened.
+    /// Something has happened since the last status check, so its result may be outdated.
     stale: bool,
     next_check: Time,
     pause: Span,
@@ -185,13 +186,14 @@ pub(crate) struct ReplicaController {
     silence: Option<Silence>,
     /// The controller's own check has found the primary silent, and the executor is about to ask.
     unreported: Option<OpResult>,
-    /// Calls in a row that did not help, when the next one may come, and why the last one failed.
+    /// The number of consecutive calls that did not help, the earliest time for the next, and why
+    /// the last failed.
     tries: u32,
     retry_at: Time,
     failure: Option<(Action, String)>,
     /// Starts of the standby in quick succession, even if it streamed in between.
     starts: u32,
-    /// This daemon has seen the primary run here, or its grant is not one from before its start.
+    /// This daemon has seen the primary run here, or the grant was given after the daemon's start.
     may_reopen: bool,
     progress: Option<Progress>,
     rollback: Option<Rollback>,
@@ -302,7 +304,7 @@ impl ReplicaController {
         [self.next_check, self.retry_at].into_iter().filter(|at| *at > now).min()
     }
 
-    /// Whether the controller has nothing more to stop, or has tried it in vain.
+    /// Whether the controller has nothing more to stop, or its stop has failed.
     pub(crate) fn is_at_rest(&self) -> bool {
         let gave_up = matches!(self.failure, Some((Action::Stop, _)));
         let idle = self.open.as_ref().is_none_or(|open| open.action == Action::Status);
@@ -321,7 +323,7 @@ impl ReplicaController {
         Some(copy)
     }
 
-    /// The role that groups may follow here; `None` before the first look.
+    /// The role that groups may follow here. `None` before the first status check.
     pub(crate) fn role_report(&self, own: &NodeId) -> Option<RoleReport> {
         let copy = self.copy_report()?;
         let named = self.lead.as_ref().is_some_and(|lead| lead.primary == *own);

@@ -108,8 +108,9 @@ impl ReplicaController {
         }
     }
 
-    /// A grant outlasts a quick reboot. A primary with a score may have lost data in it unnoticed,
-    /// and its standbys would copy that loss. It gives up the grant by failing one start.
+    /// Whether the primary must give up its grant, which it does by failing one start. A grant
+    /// outlasts a quick reboot. A primary with a score may have lost data in that reboot unnoticed,
+    /// and its standbys would copy the loss.
     fn needs_election(&self, ledger: &Ledger, copy: &CopyReport) -> bool {
         copy.score.is_some()
             && copy.server == Server::Stopped
@@ -176,7 +177,7 @@ impl ReplicaController {
             return Some(Action::Sync);
         }
         if orders.phase == GroupPhase::Running {
-            // The executor looks at each interval.
+            // The executor already orders a status check in each interval.
             return status.filter(|_| self.pause < self.service.interval && self.silence.is_none());
         }
         if !may_try || orders.granted || !orders.phase.is_stopped() {
@@ -200,7 +201,8 @@ impl ReplicaController {
         copy: &CopyReport,
     ) -> Option<&'static str> {
         let renew = ledger.renew.get(orders.own).map(Stamp::to_string);
-        // Only status checks show a stall. The time since the last one shows nothing.
+        // A stall counts only up to the last status check, because nothing is known about the time
+        // since.
         let first = if self.is_connecting { STALLED_MAX } else { STALLED };
         let limit = first.doubled(self.tries, STALLED_MAX);
         let stalled = self.stalled.is_some_and(|(first, last)| last.since(first) >= limit);
@@ -266,7 +268,8 @@ impl ReplicaController {
                 }
                 _ => timeouts.status,
             },
-            // A busy server may need long for its checkpoints, but no look is made meanwhile.
+            // A busy server may need long for its checkpoints, but no status check can run
+            // meanwhile.
             Action::Sync => timeouts.status.doubled(self.tries, timeouts.start),
         };
         match (action, &mut self.copy) {

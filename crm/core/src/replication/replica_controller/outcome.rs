@@ -86,8 +86,8 @@ impl ReplicaController {
         self.service.sync == SyncMode::Off || (orders.leaves && !others.all(is_in_sync))
     }
 
-    /// A call of the controller's own has ended. A start counts as a try until the standby streams,
-    /// and so does a stop after which the looks still fail.
+    /// Counts a call that the controller began by itself. A start counts as a failed try until the
+    /// standby streams. So does a stop after which the status checks still fail.
     fn tried(&mut self, orders: &Orders<'_>, action: Action, why: Option<String>) {
         if why.is_some() || action == Action::Start || self.failed_checks > self.service.fall {
             if orders.now > self.retry_at + RETRY_MOST {
@@ -230,7 +230,8 @@ impl ReplicaController {
         if copy.streams && self.failure.is_none() {
             self.tries = 0;
         }
-        // During a failover or a stall it has no primary to stream from, and its readers may stay.
+        // During a failover or a stall the standby has no primary to stream from, and its readers
+        // may stay.
         let has_primary = orders.primary_heard
             && !self.is_connecting
             && orders.ledger.is_some_and(Ledger::is_served);
