@@ -13,7 +13,6 @@ mod client;
 mod client_addresses;
 mod commit_waits;
 mod config_files;
-mod connection_limit;
 mod control_file;
 mod copy_command;
 mod copy_options;
@@ -66,7 +65,6 @@ mod stop;
 mod sync;
 mod takeover;
 mod tls;
-mod torn_record;
 mod upstream;
 mod wal_end;
 

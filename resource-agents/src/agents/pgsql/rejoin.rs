@@ -1,7 +1,9 @@
 //! Turns the local data into a standby of the current primary, before the server starts. The order matters: list the
 //! lost transactions, recover, checkpoint the primary, do a dry run, set the marker, rewind. If that fails, take a new copy.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::os::unix::fs::FileExt;
 
 use super::control_file::ControlFile;
 use super::launch::{self, Launch};
@@ -12,7 +14,7 @@ use super::side_directory::{OUTDATED, SideDirectory};
 use super::upstream::Upstream;
 use super::{
     Instance, archive, catch_up, files, keep_lost, lost_transactions, own_files, peers, programs,
-    replica_report, restore_command, settings, takeover, torn_record,
+    replica_report, restore_command, settings, takeover,
 };
 use crate::contract::{Call, Failure, Outcome};
 use crate::shared::child;
@@ -185,7 +187,7 @@ impl Rejoin<'_> {
         if let (RejoinMethod::Follow, Some((timeline, fork))) = (&method, fork)
             && !control.is_clean()
         {
-            torn_record::cut(self.instance, &control, *timeline, *fork)?;
+            cut_torn_record(self.instance, &control, *timeline, *fork)?;
         }
         Ok(method)
     }
@@ -275,5 +277,33 @@ impl Rejoin<'_> {
             true => Ok(finished.output),
             false => Err(Failure::generic(finished.summary())),
         }
+    }
+}
+
+/// Truncates the WAL of this timeline at the fork. The caller knows that no complete record
+/// follows.
+///
+/// A primary that dies while writing a long record leaves the record's beginning in the WAL. As a
+/// standby, the server would ask the new primary for the rest for ever. No data page depends on an
+/// incomplete record, so the WAL can end before that record.
+fn cut_torn_record(
+    instance: &Instance,
+    control: &ControlFile,
+    timeline: u32,
+    fork: Position,
+) -> Outcome {
+    let Some(segments) = control.segments else { return Ok(()) };
+    let path = instance.datadir.join("pg_wal").join(segments.name(timeline, fork));
+    let cut = settings::as_owner(instance, || {
+        // A record begins with its length, and a length of zero is the end of the log.
+        let file = File::options().write(true).open(&path)?;
+        file.write_all_at(&[0; 4], fork.0 % segments.bytes())?;
+        file.sync_data()
+    });
+    match cut {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(Failure::system(format!("cannot write {}", path.display()), &error))
+        }
+        _ => Ok(()),
     }
 }

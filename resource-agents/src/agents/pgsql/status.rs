@@ -8,9 +8,9 @@ use super::servers::{self, Found};
 use super::session::Session;
 use super::side_directory::SideDirectory;
 use super::{
-    Instance, archive, cancelled_waits, client_addresses, commit_waits, connection_limit,
-    init_checks, login_fault, managed_settings, other_slots, replica_report, restore_command,
-    server_log, slot_space, standby_limits, sync, takeover,
+    Instance, archive, cancelled_waits, client_addresses, commit_waits, init_checks, login_fault,
+    managed_settings, other_slots, replica_report, restore_command, server_log, slot_space,
+    standby_limits, sync, takeover,
 };
 use crate::contract::silence::Silent;
 use crate::contract::{Call, Failure, Outcome, Watch};
@@ -78,7 +78,7 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
                     warnings.extend(archive::tend(call, instance, pid, &facts));
                 }
                 if !facts.standby && facts.archiving.is_some() {
-                    warnings.extend(archive::stalled_queue::warning(instance));
+                    warnings.extend(archive::stalled_queue_warning(instance));
                 }
                 verdict
             }
@@ -216,7 +216,7 @@ fn check_primary(
             }
             warnings.extend(client_addresses::report(call, instance));
             replica_report::report_fork(call, instance, facts.timeline);
-            warnings.extend(connection_limit::warning(&session));
+            warnings.extend(connection_limit_warning(&session));
             if !instance.peers.is_empty() {
                 warnings.extend(slot_space::guard(&session));
             }
@@ -231,6 +231,15 @@ fn check_primary(
             failed(call, pid, &format!("it answers, and a write fails: {text}"))
         }
     }
+}
+
+/// Warns if ordinary clients find no free connection. The agent still gets a reserved one.
+fn connection_limit_warning(session: &Session<'_>) -> Option<String> {
+    let limit: u32 = session.ask(&[REACHED_LIMIT]).ok()?.parse().ok()?;
+    Some(format!(
+        "all {limit} connections for ordinary roles are in use, so they cannot log in; close idle \
+         sessions, or raise `max_connections`"
+    ))
 }
 
 /// The server is up. Its clients would use up the connections of another one too.
@@ -279,3 +288,9 @@ const STATE: &str = "state";
 const STUCK: u64 = 2;
 const PAUSED: &str = "it receives and does not replay: it was paused, or its limits (max_connections and the like) are \
     lower than the primary's";
+/// Returns no row while a connection is free. The agent's own sessions do not count.
+const REACHED_LIMIT: &str = "SELECT ordinary FROM (SELECT current_setting('max_connections')::int \
+      - current_setting('superuser_reserved_connections')::int \
+      - coalesce(current_setting('reserved_connections', true)::int, 0) AS ordinary) limits \
+    WHERE ordinary <= (SELECT count(*) FROM pg_stat_activity \
+      WHERE backend_type = 'client backend' AND application_name <> 'crm-agent')";

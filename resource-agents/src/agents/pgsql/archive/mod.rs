@@ -12,7 +12,6 @@
 
 mod backlog;
 mod requeue;
-pub(super) mod stalled_queue;
 mod worker;
 
 pub(super) use backlog::{Backlog, publish, save_queue};
@@ -22,8 +21,23 @@ pub(super) use worker::tend;
 use crm_collections::SortedSet;
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::{Instance, files};
+
+/// Warns if the first file in a primary's queue has waited too long, because the archive command
+/// fails or hangs.
+pub(super) fn stalled_queue_warning(instance: &Instance) -> Option<String> {
+    let first = with_status(instance, READY).pop_first()?;
+    let queued = fs::metadata(status_file(instance, &first, READY)).ok()?.modified().ok()?;
+    (queued.elapsed().ok()? > LONGEST_WAIT).then(|| {
+        format!(
+            "the WAL from {first} on has not been archived for more than {} s; the server's log shows whether \
+             `archive_command` fails",
+            LONGEST_WAIT.as_secs()
+        )
+    })
+}
 
 /// The names in `pg_wal/archive_status` that have this ending, without it.
 fn with_status(instance: &Instance, ending: &str) -> SortedSet<String> {
@@ -52,3 +66,5 @@ const READY: &str = "ready";
 const DONE: &str = "done";
 /// The most segments that a promotion queues, and that a node lists as archived.
 const MAX_SEGMENTS: usize = 10_000;
+/// The server retries a failed command after one minute, so a single fault is not reported.
+const LONGEST_WAIT: Duration = Duration::from_secs(90);
