@@ -4,10 +4,12 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use super::client::Answer;
-use super::servers::{self, Found};
-use super::session::Session;
-use super::{Instance, shutdown_blockers, standby_name, stop};
+use super::queries::client::Answer;
+use super::queries::session::Session;
+use super::replication::standby_name;
+use super::server::servers::{self, Found};
+use super::server::shutdown_blockers;
+use super::{Instance, stop};
 use crate::contract::deadline::PROBE_TIMEOUT;
 use crate::contract::{Call, Outcome};
 

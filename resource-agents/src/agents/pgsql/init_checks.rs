@@ -6,14 +6,15 @@
 use std::fs;
 use std::io::Write;
 
-use super::launch::Launch;
-use super::session::Session;
-use super::side_directory::SideDirectory;
-use super::upstream::Upstream;
-use super::{
-    Instance, datadir, logical_slots, managed_settings, new_copy, settings, standby_limits,
-    takeover,
-};
+use super::data::datadir;
+use super::data::side_directory::SideDirectory;
+use super::queries::session::Session;
+use super::rejoin::new_copy;
+use super::replication::upstream::Upstream;
+use super::replication::{logical_slots, standby_limits};
+use super::server::launch::Launch;
+use super::server::{settings, takeover};
+use super::{Instance, managed_settings};
 use crate::contract::{Call, Failure, Outcome};
 
 /// A setting, an SQL condition for a bad value, an SQL expression for a good one, and the reason.

@@ -4,14 +4,16 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::peers::{self, Peer};
-use super::{datadir, programs, tls};
+use super::data::datadir;
+use super::replication::peers::{self, Peer};
+use super::replication::tls;
+use super::server::programs;
 use crate::contract::{Call, Failure, Outcome, Parameters};
 use crate::supervised::shell_words;
 use crate::supervised::user::User;
 
 #[derive(Debug)]
-pub(super) struct Instance {
+pub(crate) struct Instance {
     /// The directory itself, even if the parameter names a link to it.
     pub(super) datadir: PathBuf,
     /// The parameter. The server gets this path, because backup tools compare it with their own.

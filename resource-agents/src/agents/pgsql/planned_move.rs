@@ -1,8 +1,8 @@
 //! The actions before a planned move: make a checkpoint, and end idle sessions.
 
-use super::client::Connection;
 use super::instance::Instance;
-use super::session::Session;
+use super::queries::client::Connection;
+use super::queries::session::Session;
 use crate::contract::{Call, Outcome};
 use crate::shared::idle_sessions;
 

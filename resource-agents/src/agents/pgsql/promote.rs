@@ -2,11 +2,12 @@
 
 use nix::sys::signal::Signal;
 
-use super::client::{Answer, Connection};
-use super::server_state::{QUERY, ServerState};
-use super::session::{self, Session};
-use super::side_directory::SideDirectory;
-use super::{Instance, archive, restore_command, slots, standby_limits, sync};
+use super::data::side_directory::SideDirectory;
+use super::queries::client::{Answer, Connection};
+use super::queries::server_state::{QUERY, ServerState};
+use super::queries::session::{self, Session};
+use super::replication::{restore_command, slots, standby_limits, sync};
+use super::{Instance, archive};
 use crate::contract::deadline::Pause;
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::shared::procfs::Stat;

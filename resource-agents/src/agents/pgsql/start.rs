@@ -1,16 +1,16 @@
 //! Starts the server on its own data, and waits until it answers.
 
-use super::client::{Answer, Connection};
-use super::launch::{self, Launch};
-use super::pid_file::PidFile;
-use super::process_titles::recovers;
-use super::servers::{self, Found};
-use super::session::Session;
-use super::side_directory::SideDirectory;
-use super::{
-    Instance, datadir, managed_settings, programs, rejoin, restore_command, server_log, settings,
-    standby_name, stop,
-};
+use super::data::datadir;
+use super::data::side_directory::SideDirectory;
+use super::queries::client::{Answer, Connection};
+use super::queries::session::Session;
+use super::replication::{restore_command, standby_name};
+use super::server::launch::{self, Launch};
+use super::server::pid_file::PidFile;
+use super::server::process_titles::recovers;
+use super::server::servers::{self, Found};
+use super::server::{programs, server_log, settings};
+use super::{Instance, managed_settings, rejoin, stop};
 use crate::contract::deadline::{Deadline, PROBE_TIMEOUT};
 use crate::contract::{Call, Failure, Outcome};
 use crate::shared::procfs;

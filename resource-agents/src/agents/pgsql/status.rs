@@ -1,17 +1,18 @@
 //! Reports whether the server is running, stopped, starting or failed, and the role and position of a running one.
 
-use super::client::{Answer, Connection};
-use super::disk_health::{self, Disk};
-use super::process_titles::{is_connecting, recovers};
-use super::server_state::{Position, QUERY, ServerState, WRITE};
-use super::servers::{self, Found};
-use super::session::Session;
-use super::side_directory::SideDirectory;
-use super::{
-    Instance, archive, cancelled_waits, client_addresses, commit_waits, init_checks, login_fault,
-    managed_settings, other_slots, replica_report, restore_command, server_log, slot_space,
-    standby_limits, sync, takeover,
+use super::data::side_directory::SideDirectory;
+use super::health::disk_health::{self, Disk};
+use super::health::{cancelled_waits, client_addresses, commit_waits, slot_space};
+use super::queries::client::{Answer, Connection};
+use super::queries::server_state::{Position, QUERY, ServerState, WRITE};
+use super::queries::session::Session;
+use super::replication::{
+    login_fault, other_slots, replica_report, restore_command, standby_limits, sync,
 };
+use super::server::process_titles::{is_connecting, recovers};
+use super::server::servers::{self, Found};
+use super::server::{server_log, takeover};
+use super::{Instance, archive, init_checks, managed_settings};
 use crate::contract::silence::Silent;
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::supervised::output;

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use super::{Instance, server_log};
+use super::Instance;
+use super::server::server_log;
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure, Outcome};
 use crate::shared::child::ExitWatch;

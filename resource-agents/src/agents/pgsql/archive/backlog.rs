@@ -7,20 +7,22 @@ use std::path::PathBuf;
 
 use super::requeue::{requeued, store_requeued};
 use super::{DONE, MAX_SEGMENTS, READY, set_status, status_file, wal_file, with_status};
-use crate::agents::pgsql::control_file::ControlFile;
-use crate::agents::pgsql::rejoin_method::Source;
-use crate::agents::pgsql::side_directory::SideDirectory;
-use crate::agents::pgsql::upstream::Upstream;
-use crate::agents::pgsql::{Instance, files, settings};
+use crate::agents::pgsql::Instance;
+use crate::agents::pgsql::data::control_file::ControlFile;
+use crate::agents::pgsql::data::files;
+use crate::agents::pgsql::data::side_directory::SideDirectory;
+use crate::agents::pgsql::rejoin::rejoin_method::Source;
+use crate::agents::pgsql::replication::upstream::Upstream;
+use crate::agents::pgsql::server::settings;
 use crate::contract::{Failure, Outcome};
 
-pub(in crate::agents::pgsql) struct Backlog<'a> {
+pub(crate) struct Backlog<'a> {
     instance: &'a Instance,
-    pub(in crate::agents::pgsql) path: PathBuf,
+    pub(crate) path: PathBuf,
 }
 
 impl<'a> Backlog<'a> {
-    pub(in crate::agents::pgsql) fn of(instance: &'a Instance) -> Backlog<'a> {
+    pub(crate) fn of(instance: &'a Instance) -> Backlog<'a> {
         Backlog { instance, path: SideDirectory::of(instance).join("unarchived") }
     }
 
@@ -78,7 +80,7 @@ impl<'a> Backlog<'a> {
 /// part of the new primary's history. Returns the files that this server did archive, for [`publish`].
 ///
 /// `own` is the timeline that it wrote.
-pub(in crate::agents::pgsql) fn save_queue(
+pub(crate) fn save_queue(
     instance: &Instance,
     control: &ControlFile,
     own: u32,
@@ -116,7 +118,7 @@ pub(in crate::agents::pgsql) fn save_queue(
 }
 
 /// Lists files as archived, for the other nodes.
-pub(in crate::agents::pgsql) fn publish(instance: &Instance, names: &[String]) -> Outcome {
+pub(crate) fn publish(instance: &Instance, names: &[String]) -> Outcome {
     if names.is_empty() {
         return Ok(());
     }

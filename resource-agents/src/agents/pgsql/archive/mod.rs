@@ -23,7 +23,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::{Instance, files};
+use super::Instance;
+use super::data::files;
 
 /// Warns if the first file in a primary's queue has waited too long, because the archive command
 /// fails or hangs.

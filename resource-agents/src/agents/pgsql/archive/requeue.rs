@@ -5,11 +5,13 @@ use std::io;
 use std::path::PathBuf;
 
 use super::{Backlog, DONE, MAX_SEGMENTS, READY, set_status, wal_file, with_status};
-use crate::agents::pgsql::segments::Segments;
-use crate::agents::pgsql::server_state::{Position, ServerState};
-use crate::agents::pgsql::side_directory::SideDirectory;
-use crate::agents::pgsql::upstream::Upstream;
-use crate::agents::pgsql::{Instance, replica_report, settings};
+use crate::agents::pgsql::Instance;
+use crate::agents::pgsql::data::segments::Segments;
+use crate::agents::pgsql::data::side_directory::SideDirectory;
+use crate::agents::pgsql::queries::server_state::{Position, ServerState};
+use crate::agents::pgsql::replication::replica_report;
+use crate::agents::pgsql::replication::upstream::Upstream;
+use crate::agents::pgsql::server::settings;
 use crate::contract::{Call, Failure, Outcome};
 
 /// What the primary had not archived when it was last asked.
@@ -35,10 +37,7 @@ impl Unarchived {
 }
 
 /// Asks the primary how far it has archived, and notes that in the side directory.
-pub(in crate::agents::pgsql) fn note_progress(
-    instance: &Instance,
-    primary: &Upstream<'_>,
-) -> Outcome {
+pub(crate) fn note_progress(instance: &Instance, primary: &Upstream<'_>) -> Outcome {
     let answer = primary.ask(QUEUE)?;
     let fields: Vec<&str> = answer.split('|').collect();
     let [size, written, first, history_files] = *fields.as_slice() else { return Ok(()) };
@@ -51,7 +50,7 @@ pub(in crate::agents::pgsql) fn note_progress(
 }
 
 /// Call it just before the promotion. A fault is reported, and does not stop the promotion.
-pub(in crate::agents::pgsql) fn requeue(call: &Call, instance: &Instance, facts: &ServerState) {
+pub(crate) fn requeue(call: &Call, instance: &Instance, facts: &ServerState) {
     let Some((segments, unarchived)) = facts.archiving.zip(Unarchived::read(instance)) else {
         return;
     };

@@ -8,17 +8,20 @@ use std::time::Duration;
 use super::backlog::published_by;
 use super::requeue::{Unarchived, requeued, requeued_path, store_requeued};
 use super::{Backlog, READY, note_progress, publish, status_file};
-use crate::agents::pgsql::server_state::ServerState;
-use crate::agents::pgsql::session::Session;
-use crate::agents::pgsql::upstream::Upstream;
-use crate::agents::pgsql::{Instance, background, files, peers, programs, replica_report};
+use crate::agents::pgsql::data::files;
+use crate::agents::pgsql::queries::server_state::ServerState;
+use crate::agents::pgsql::queries::session::Session;
+use crate::agents::pgsql::replication::upstream::Upstream;
+use crate::agents::pgsql::replication::{peers, replica_report};
+use crate::agents::pgsql::server::programs;
+use crate::agents::pgsql::{Instance, background};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure, Outcome};
 use crate::shared::{child, procfs, state_files};
 use crate::supervised::environment;
 
 /// Starts the worker if there is work. Returns a warning while the backlog is not empty.
-pub(in crate::agents::pgsql) fn tend(
+pub(crate) fn tend(
     call: &Call,
     instance: &Instance,
     server: i32,

@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use crate::agents::pgsql::{peers, tls};
+use crate::agents::pgsql::replication::{peers, tls};
 use crate::metadata::{SettingsCheck, SettingsFault, SettingsPlace};
 
 const TYPES: [&str; 6] = ["local", "host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc"];

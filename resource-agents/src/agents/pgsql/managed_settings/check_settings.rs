@@ -1,6 +1,6 @@
 //! The settings that a service may not have, because the cluster controls them or replication would stop working.
 
-use crate::agents::pgsql::settings::is_enabled;
+use crate::agents::pgsql::server::settings::is_enabled;
 use crate::metadata::{SettingsCheck, SettingsFault, SettingsPlace};
 
 pub(super) fn faults(check: &SettingsCheck<'_>) -> Vec<SettingsFault> {

@@ -4,9 +4,11 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use crate::agents::pgsql::launch::Launch;
-use crate::agents::pgsql::side_directory::SideDirectory;
-use crate::agents::pgsql::{Instance, files, settings};
+use crate::agents::pgsql::Instance;
+use crate::agents::pgsql::data::files;
+use crate::agents::pgsql::data::side_directory::SideDirectory;
+use crate::agents::pgsql::server::launch::Launch;
+use crate::agents::pgsql::server::settings;
 use crate::contract::{Failure, Outcome};
 
 /// One line, so that rule N is on line N + 1.

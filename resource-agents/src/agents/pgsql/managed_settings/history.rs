@@ -5,8 +5,9 @@ use std::fs;
 use serde::{Deserialize, Serialize};
 
 use super::Settings;
-use crate::agents::pgsql::side_directory::SideDirectory;
-use crate::agents::pgsql::{Instance, programs, settings};
+use crate::agents::pgsql::Instance;
+use crate::agents::pgsql::data::side_directory::SideDirectory;
+use crate::agents::pgsql::server::{programs, settings};
 use crate::contract::Outcome;
 
 const FILE: &str = "settings.json";

@@ -2,10 +2,10 @@
 //! until the primary has restarted with the lower one.
 
 use crate::agents::pgsql::Instance;
-use crate::agents::pgsql::control_file::ControlFile;
-use crate::agents::pgsql::launch::Launch;
-use crate::agents::pgsql::session::Session;
-use crate::agents::pgsql::standby_limits::{self, NAMES};
+use crate::agents::pgsql::data::control_file::ControlFile;
+use crate::agents::pgsql::queries::session::Session;
+use crate::agents::pgsql::replication::standby_limits::{self, NAMES};
+use crate::agents::pgsql::server::launch::Launch;
 use crate::contract::deadline::Deadline;
 
 /// In the order of [`NAMES`].
@@ -38,7 +38,7 @@ pub(super) fn held(instance: &Instance, deadline: Deadline) -> Vec<(&'static str
 }
 
 /// True for a standby that has stopped replaying because its primary has started with higher limits.
-pub(in crate::agents::pgsql) fn is_cured_by_restart(session: &Session<'_>) -> bool {
+pub(crate) fn is_cured_by_restart(session: &Session<'_>) -> bool {
     session.call.context.roles.primary.is_some()
         && is_standby(session.instance)
         && matches!(standby_limits::too_low_on_standby(session), Ok(Some(_)))

@@ -7,11 +7,12 @@ use super::history::{History, Refusal};
 use super::settings_file::SettingsFile;
 use super::validation::Validation;
 use super::{Settings, differences, fingerprint, take_from};
-use crate::agents::pgsql::client::{APPLICATION, Answer};
-use crate::agents::pgsql::launch::Launch;
-use crate::agents::pgsql::session::{self, Session};
-use crate::agents::pgsql::upstream::Upstream;
-use crate::agents::pgsql::{Instance, peers};
+use crate::agents::pgsql::Instance;
+use crate::agents::pgsql::queries::client::{APPLICATION, Answer};
+use crate::agents::pgsql::queries::session::{self, Session};
+use crate::agents::pgsql::replication::peers;
+use crate::agents::pgsql::replication::upstream::Upstream;
+use crate::agents::pgsql::server::launch::Launch;
 use crate::contract::deadline::{Deadline, Pause};
 use crate::contract::{Call, Failure, Outcome};
 use crate::supervised::stop;
@@ -20,7 +21,7 @@ const LOAD_TIME: &str = "SELECT extract(epoch FROM pg_conf_load_time())";
 const RELOAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Whether the files hold what the service asks for, and the server is known to work with it.
-pub(in crate::agents::pgsql) fn is_applied(call: &Call, instance: &Instance) -> bool {
+pub(crate) fn is_applied(call: &Call, instance: &Instance) -> bool {
     let (Ok(launch), roles) = (Launch::of(instance), &call.context.roles) else { return true };
     SettingsFile::of(instance, &launch).read() == roles.settings
         && History::load(instance).verified == roles.settings
@@ -28,7 +29,7 @@ pub(in crate::agents::pgsql) fn is_applied(call: &Call, instance: &Instance) -> 
 }
 
 /// Returns why parts of the change are not in force.
-pub(in crate::agents::pgsql) fn apply(session: &Session<'_>) -> Vec<String> {
+pub(crate) fn apply(session: &Session<'_>) -> Vec<String> {
     let instance = session.instance;
     let launch = match Launch::of(instance) {
         Ok(launch) => launch,

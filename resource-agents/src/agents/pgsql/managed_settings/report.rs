@@ -14,10 +14,10 @@ use super::settings_file::{self, SettingsFile};
 use super::startup::is_needed_at_start;
 use super::{check_settings, differences, fingerprint, limits, reload, take_from};
 use crate::agents::pgsql::Instance;
-use crate::agents::pgsql::config_files::Config;
-use crate::agents::pgsql::launch::Launch;
-use crate::agents::pgsql::session::Session;
-use crate::agents::pgsql::standby_limits;
+use crate::agents::pgsql::queries::session::Session;
+use crate::agents::pgsql::replication::standby_limits;
+use crate::agents::pgsql::server::config_files::Config;
+use crate::agents::pgsql::server::launch::Launch;
 use crate::contract::{Call, Failure};
 use crate::shared::state_files;
 
@@ -88,11 +88,7 @@ struct Report {
 ///
 /// # Errors
 /// The settings could not be checked, and nothing was reported about them.
-pub(in crate::agents::pgsql) fn apply_and_report(
-    call: &Call,
-    instance: &Instance,
-    pid: i32,
-) -> Result<(), Failure> {
+pub(crate) fn apply_and_report(call: &Call, instance: &Instance, pid: i32) -> Result<(), Failure> {
     let deadline = call.context.deadline.at_most(call.context.deadline.remaining() / 2);
     let session = Session::new(call, instance, pid, deadline);
     let report = cached(&session).map_or_else(|| fresh(&session), Ok);

@@ -8,9 +8,9 @@ use std::path::PathBuf;
 
 use super::{Settings, differences};
 use crate::agents::pgsql::Instance;
-use crate::agents::pgsql::config_files::{self, Config};
-use crate::agents::pgsql::launch::Launch;
-use crate::agents::pgsql::settings::{self, AUTO_CONF};
+use crate::agents::pgsql::server::config_files::{self, Config};
+use crate::agents::pgsql::server::launch::Launch;
+use crate::agents::pgsql::server::settings::{self, AUTO_CONF};
 use crate::contract::{Failure, Outcome};
 
 pub(super) const NAME: &str = "postgresql.crm.conf";
@@ -96,6 +96,6 @@ impl<'a> SettingsFile<'a> {
 }
 
 /// The custom setting that records which value `crm service init` gave this one. Unlike a comment, it survives `ALTER SYSTEM`.
-pub(in crate::agents::pgsql) fn init_marker(name: &str) -> Option<String> {
+pub(crate) fn init_marker(name: &str) -> Option<String> {
     (!name.contains('.')).then(|| format!("crm_init.{}", name.to_ascii_lowercase()))
 }

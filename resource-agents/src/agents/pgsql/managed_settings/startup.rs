@@ -7,8 +7,9 @@ use super::history::{FailedStart, History};
 use super::settings_file::SettingsFile;
 use super::validation::Validation;
 use super::{Settings, differences, limits, reload, take_from};
-use crate::agents::pgsql::launch::Launch;
-use crate::agents::pgsql::{Instance, programs};
+use crate::agents::pgsql::Instance;
+use crate::agents::pgsql::server::launch::Launch;
+use crate::agents::pgsql::server::programs;
 use crate::contract::{Call, Outcome};
 use crate::shared::child;
 
@@ -22,7 +23,7 @@ pub(super) fn is_needed_at_start(name: &str) -> bool {
 }
 
 /// `run` starts the server with these further settings on its command line.
-pub(in crate::agents::pgsql) fn start(
+pub(crate) fn start(
     call: &Call,
     instance: &Instance,
     run: &dyn Fn(&[String]) -> Outcome,
@@ -81,7 +82,7 @@ pub(in crate::agents::pgsql) fn start(
 }
 
 /// The crash recovery before a rewind should not be the first start with new settings: its failure costs a full copy.
-pub(in crate::agents::pgsql) fn use_proven_settings(call: &Call, instance: &Instance) {
+pub(crate) fn use_proven_settings(call: &Call, instance: &Instance) {
     let rejoins =
         call.context.roles.primary.as_ref().is_some_and(|primary| *primary != call.context.node);
     let Some(launch) = Launch::of(instance).ok().filter(|_| rejoins) else { return };

@@ -6,9 +6,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::{Settings, check_settings, take_from};
-use crate::agents::pgsql::launch::Launch;
-use crate::agents::pgsql::side_directory::SideDirectory;
-use crate::agents::pgsql::{Instance, config_files, files, programs, settings};
+use crate::agents::pgsql::Instance;
+use crate::agents::pgsql::data::files;
+use crate::agents::pgsql::data::side_directory::SideDirectory;
+use crate::agents::pgsql::server::launch::Launch;
+use crate::agents::pgsql::server::{config_files, programs, settings};
 use crate::contract::Failure;
 use crate::contract::deadline::Deadline;
 use crate::shared::child;
