@@ -1,4 +1,4 @@
-//! Parses the `key:value` fields that `events2` and `status` share.
+//! Parses the `key:value` fields of `drbdsetup events2` and `/proc/drbd`.
 
 use crm_collections::SortedSet;
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub(crate) fn number<T: std::str::FromStr>(text: &str) -> Option<T> {
 }
 
 /// The reasons for a suspension; `no` is none.
-pub(crate) fn reasons(value: &str) -> SortedSet<String> {
+fn reasons(value: &str) -> SortedSet<String> {
     let words = value.split(',').filter(|word| !matches!(*word, "no" | ""));
     words.take(MOST_REASONS).map(crate::clip).collect()
 }

@@ -2,9 +2,8 @@
 //!
 //! Everything here is pure: text comes in, typed values go out. Nothing is run, opened or waited for.
 //!
-//! - [`state`] is the model that all outputs are parsed into: [`proc_drbd`] (0.7 to 8.4),
-//!   [`events`] and [`tracker`] (`drbdsetup events2`), [`status`] and [`json`] (`drbdsetup status`),
-//!   [`answers`] (`drbdadm role|cstate|dstate`).
+//! - [`state`] is the model that all outputs are parsed into: [`proc_drbd`] (0.7 to 8.4), and
+//!   [`events`] with [`tracker`] (`drbdsetup events2`).
 //! - [`eligibility`] says whether a node may become Primary, and why not.
 //! - [`refusal`] turns exit codes and messages of the tools into reasons and hints.
 //! - [`generation`] and [`split_brain`] recognise copies that have diverged.
@@ -16,13 +15,11 @@
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-pub mod answers;
 pub mod conf;
 pub mod eligibility;
 pub mod events;
 pub mod generation;
 pub mod health;
-pub mod json;
 pub mod peer_copies;
 pub mod proc_drbd;
 pub mod quorum;
@@ -30,7 +27,6 @@ pub mod refusal;
 pub mod resync;
 pub mod split_brain;
 pub mod state;
-pub mod status;
 pub mod tracker;
 pub mod vocabulary;
 

@@ -6,8 +6,7 @@
 use std::fmt;
 
 use crate::generation::{Generation, Relation};
-use crate::state::{Amount, Connection, Resource, Role};
-use crate::tracker::{Change, What};
+use crate::state::{Amount, Resource, Role};
 
 /// What is known of one side.
 #[derive(Clone, Copy, Debug)]
@@ -90,17 +89,6 @@ pub fn recognise(here: &View<'_>, there: Option<&View<'_>>) -> Verdict {
             view.node
         )),
         None => Verdict::None,
-    }
-}
-
-/// How a change affects DRBD's last split-brain report: raises it, clears it, or (`None`) leaves it as it is.
-#[must_use]
-pub fn told_by(change: &Change) -> Option<bool> {
-    match &change.what {
-        What::HelperCalled { helper } if helper == "split-brain" => Some(true),
-        What::Connection { to: Connection::Connected, .. } => None,
-        What::Replication { to, .. } if !to.is_unknown() && to.word() != "Off" => Some(false),
-        _ => None,
     }
 }
 

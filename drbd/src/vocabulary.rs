@@ -185,8 +185,8 @@ impl Replication {
     }
 }
 
-/// Takes the `cs:` of `/proc/drbd` and `drbdadm cstate` apart: up to 8.4 one word told both how the
-/// connection stands and what flows on it.
+/// Splits the `cs:` field of `/proc/drbd`. Up to DRBD 8.4, this one word gives both the connection
+/// state and the replication state.
 #[must_use]
 pub fn split_connection(word: &str) -> (Connection, Replication) {
     match Connection::read(word) {

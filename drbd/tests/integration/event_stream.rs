@@ -72,6 +72,20 @@ fn statistics_change_nothing_that_matters() {
 }
 
 #[test]
+fn an_online_verify_is_no_resync() {
+    let dump = "exists resource name:r0 role:Primary
+exists connection name:r0 peer-node-id:1 conn-name:beta connection:Connected role:Secondary
+exists device name:r0 volume:0 minor:0 disk:UpToDate
+exists peer-device name:r0 peer-node-id:1 conn-name:beta volume:0 replication:VerifyS done:12.34
+exists -";
+    let mut tracker = Tracker::new();
+    follow(&mut tracker, dump);
+
+    let peer = &tracker.drbd_state().expect("complete")["r0"].peers["beta"];
+    assert_eq!(peer.volumes[&0].resync, None);
+}
+
+#[test]
 fn changes_include_the_previous_value() {
     let mut tracker = Tracker::new();
     let text = common::text("9/events2.txt");

@@ -9,7 +9,7 @@ use crm_drbd::generation::Generation;
 use crm_drbd::refusal::Refusal;
 use crm_drbd::state::{Disk, DrbdState};
 use crm_drbd::tracker::Tracker;
-use crm_drbd::{RecordWord, answers, json, proc_drbd, status};
+use crm_drbd::{RecordWord, proc_drbd};
 use fastrand::Rng;
 
 const ROUNDS: u64 = 60;
@@ -23,8 +23,6 @@ fn read_with_everything(text: &str) {
             proc.devices.keys().map(|minor| (*minor, *minor)).collect();
         drbd_states.push(SortedMap::from([("r".to_owned(), proc.resource("r", &minors))]));
     }
-    drbd_states.extend(status::read(text));
-    drbd_states.extend(json::read(text));
     let mut tracker = Tracker::new();
     for line in text.lines() {
         match tracker.line(line) {
@@ -42,7 +40,6 @@ fn read_with_everything(text: &str) {
             peer.volumes.values().for_each(|v| drop(v.resync.map(|resync| resync.to_string())));
         }
     }
-    let _ = (answers::role(text), answers::dstate(text), answers::cstate(text));
     let _ = Generation::read(text).map(|one| one.relation(&one));
     let _ = Refusal::read(11, text).to_string();
 }

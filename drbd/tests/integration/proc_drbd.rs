@@ -169,10 +169,6 @@ fn an_online_verify_is_no_resync() {
     let device =
         with("8.4.11", "cs:VerifyS ro:Primary/Secondary ds:UpToDate/UpToDate C r-----", 0, lines);
     assert_eq!(device.resync, None);
-    let text = "r0 role:Primary\n  disk:UpToDate\n  beta role:Secondary\n    \
-                replication:VerifyS peer-disk:UpToDate done:12.34\n";
-    let drbd_state = crm_drbd::status::read(text).expect("readable");
-    assert_eq!(drbd_state["r0"].peers["beta"].volumes[&0].resync, None);
 }
 
 #[test]

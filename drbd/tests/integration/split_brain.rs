@@ -1,8 +1,8 @@
 //! Split brain from recorded states, seen from one side and from both.
 
-use crate::common::{self, answer, first_answer};
+use crate::common::{answer, first_answer};
 use crm_drbd::generation::Generation;
-use crm_drbd::split_brain::{Verdict, View, recognise, told_by};
+use crm_drbd::split_brain::{Verdict, View, recognise};
 use crm_drbd::state::Resource;
 use crm_drbd::tracker::Tracker;
 
@@ -84,19 +84,4 @@ fn two_disconnected_primaries_are_a_split_brain_without_identifiers() {
     let verdict =
         recognise(&a.without_generations("a", false), Some(&b.without_generations("b", false)));
     assert!(matches!(verdict, Verdict::Proved(_)), "{verdict}");
-}
-
-#[test]
-fn event_stream_reports_a_split_brain_and_its_end_on_both_sides() {
-    for stream in ["events2-stream.a", "events2-stream.b"] {
-        let mut tracker = Tracker::new();
-        let mut words = Vec::new();
-        for line in common::text(&format!("8.4/{stream}.txt")).lines() {
-            for change in tracker.line(line).expect("fits") {
-                words.extend(told_by(&change));
-            }
-        }
-        let first = words.iter().position(|told| *told).expect("it was told");
-        assert!(words[first + 1..].contains(&false), "{stream}: it was resolved");
-    }
 }

@@ -6,14 +6,14 @@ use crm_drbd::generation::Generation;
 use crm_drbd::refusal::Refusal;
 use crm_drbd::state::{Disk, DrbdState};
 use crm_drbd::tracker::Tracker;
-use crm_drbd::{RecordWord, answers, json, proc_drbd, status};
+use crm_drbd::{RecordWord, proc_drbd};
 use crm_collections::SortedMap;
 
 pub fn feed(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else { return };
     let Ok(text) = std::str::from_utf8(data) else { return };
     let mut drbd_states: Vec<DrbdState> = Vec::new();
-    match kind % 5 {
+    match kind % 3 {
         0 => {
             if let Ok(proc) = proc_drbd::read(text) {
                 let minors: SortedMap<u32, u32> =
@@ -21,9 +21,7 @@ pub fn feed(data: &[u8]) {
                 drbd_states.push(SortedMap::from([("r".to_owned(), proc.resource("r", &minors))]));
             }
         }
-        1 => drbd_states.extend(status::read(text)),
-        2 => drbd_states.extend(json::read(text)),
-        3 => {
+        1 => {
             let mut tracker = Tracker::new();
             for line in text.lines() {
                 match tracker.line(line) {
@@ -34,7 +32,6 @@ pub fn feed(data: &[u8]) {
             drbd_states.extend(tracker.drbd_state().cloned());
         }
         _ => {
-            let _ = (answers::role(text), answers::dstate(text), answers::cstate(text));
             let _ = Generation::read(text).map(|one| one.relation(&one));
             drop(Refusal::read(11, text).to_string());
         }
