@@ -55,7 +55,7 @@ pub use redact::{
 };
 pub use rules::{BootEntry, Here, MeasuredGap, Mismatch, StartedAtBoot, UnfitWatchdog};
 pub use sbd::{Sbd, SbdTimes};
-pub use templates::{DraftError, DraftProtection, add_node, draft};
+pub use templates::{DraftError, DraftProtection, draft};
 pub use unfinished::TO_FILL_IN;
 pub use uplinks::uncovered_uplinks;
 pub use witness::{CLUSTERS_MAX, CheckedWitness, WitnessConfig, WitnessedCluster, check_witness};
@@ -124,20 +124,8 @@ pub fn check(file_name: &str, text: &str, agents: &dyn AgentCatalog) -> Checked 
     check_here(file_name, text, agents, &Here::default())
 }
 
-/// [`check`] for a text that is to replace `in_force`. A fault that only newer versions refuse, and
-/// that `in_force` has already, is a warning.
-#[must_use]
-pub fn check_replacement(
-    file_name: &str,
-    text: &str,
-    in_force: &str,
-    agents: &dyn AgentCatalog,
-) -> Checked {
-    let here = Here { in_force: in_force.to_owned(), ..Here::default() };
-    check_replacement_here(file_name, text, agents, &here)
-}
-
-/// [`check_replacement`], plus the checks against this machine.
+/// [`check_here`] for a text that is to replace `here.in_force`. A fault that only newer versions
+/// refuse is a warning if the configuration in force already has it.
 #[must_use]
 pub fn check_replacement_here(
     file_name: &str,

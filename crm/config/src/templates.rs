@@ -1,11 +1,8 @@
-//! Configuration texts for `crm init` and `crm join`: a commented first file, and a node added to a
-//! hand-written file. Comments are preserved, and nothing is written that [`crate::parse`] would
-//! refuse.
+//! The commented configuration that `crm init` writes for the first node. Nothing is written that
+//! [`crate::parse`] would refuse.
 
 use crate::diagnostic::Diagnostics;
-use crate::yaml_parser;
-use crate::yaml_tree::{Entry, Tree, Value};
-use crate::{diagnostic::Findings, parse};
+use crate::parse;
 use crm_core::types::id::is_valid_name;
 use std::fmt;
 use std::net::IpAddr;
@@ -27,26 +24,15 @@ pub enum DraftProtection {
 pub enum DraftError {
     /// A name or an address is not valid in a configuration.
     Invalid(String),
-    /// The node is in the file already.
-    Exists(String),
-    /// The file as it is, or as it would be, is refused.
+    /// The resulting configuration is refused.
     Refused(Diagnostics),
-    /// No insertion point was found. Holds the line to add by hand.
-    NoPlace(String),
 }
 
 impl fmt::Display for DraftError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DraftError::Invalid(what) => write!(f, "{what}"),
-            DraftError::Exists(name) => write!(f, "node `{name}` is in the configuration already"),
             DraftError::Refused(diagnostics) => write!(f, "{}", diagnostics.one_line()),
-            DraftError::NoPlace(line) => {
-                write!(
-                    f,
-                    "`nodes:` is not written in a form that can be extended; add this to it by hand: {line}"
-                )
-            }
         }
     }
 }
@@ -122,102 +108,6 @@ pub fn draft(
     );
     parse(&text).map_err(DraftError::Refused)?;
     Ok(text)
-}
-
-/// Adds a node to `text`, which may be written by hand: only the new line is inserted.
-///
-/// # Errors See [`DraftError`].
-pub fn add_node(text: &str, name: &str, links: &[String]) -> Result<String, DraftError> {
-    let before = parse(text).map_err(DraftError::Refused)?;
-    let line = node_line(name, links, None)?;
-    if before.nodes.iter().any(|node| node.id.as_str() == name) {
-        return Err(DraftError::Exists(name.to_owned()));
-    }
-    let mut findings = Findings::in_force(crate::FILE_NAME, text);
-    let tree = yaml_parser::read(text, &mut findings);
-    let nodes = tree.as_ref().and_then(nodes_entry);
-    let added = nodes.and_then(|entry| insert(text, entry, &line));
-    let Some(added) = added else { return Err(DraftError::NoPlace(line)) };
-    let after = parse(&added).map_err(DraftError::Refused)?;
-    // The edit is textual, so parse the result and check that only the node was added.
-    let mut expected = before.nodes.iter().map(|node| node.id.as_str()).collect::<Vec<_>>();
-    expected.push(name);
-    let seen = after.nodes.iter().map(|node| node.id.as_str()).collect::<Vec<_>>();
-    if seen != expected || after.groups != before.groups || after.fencing != before.fencing {
-        return Err(DraftError::NoPlace(line));
-    }
-    Ok(added)
-}
-
-fn nodes_entry(tree: &Tree) -> Option<&Entry> {
-    match &tree.value {
-        Value::Map(entries) => entries.iter().find(|entry| entry.key == "nodes"),
-        _ => None,
-    }
-}
-
-fn insert(text: &str, nodes: &Entry, line: &str) -> Option<String> {
-    let Value::Map(entries) = &nodes.value.value else { return None };
-    let last = entries.last()?;
-    if text.get(nodes.value.at.start..)?.starts_with('{') {
-        let (head, tail) = text.split_at_checked(nodes.value.at.start + 1)?;
-        // At the end, so that the order of the file stays the order of the nodes.
-        let close = closing_brace(tail)?;
-        let (inside, rest) = tail.split_at_checked(close)?;
-        let kept = inside.trim_end().trim_end_matches(',');
-        return Some(format!("{head}{kept}, {line}{rest}"));
-    }
-    let line_start = text.get(..last.key_at.start)?.rfind('\n').map_or(0, |end| end + 1);
-    let indent = text.get(line_start..last.key_at.start)?;
-    if !indent.bytes().all(|b| b == b' ') {
-        return None;
-    }
-    // Insert after the last node's key line and the lines indented below it. Trailing blank lines
-    // and comments are not part of that node.
-    let mut end = line_start;
-    let mut seen = line_start;
-    for (index, content) in text.get(line_start..)?.split_inclusive('\n').enumerate() {
-        let bare = content.trim_start_matches(' ');
-        let depth = content.len() - bare.len();
-        let idle = content.trim().is_empty() || bare.starts_with('#');
-        if index > 0 && !idle && depth <= indent.len() {
-            break;
-        }
-        seen += content.len();
-        if !idle {
-            end = seen;
-        }
-    }
-    let (head, tail) = text.split_at_checked(end)?;
-    let newline = if head.ends_with('\n') { "" } else { "\n" };
-    Some(format!("{head}{newline}{indent}{line}\n{tail}"))
-}
-
-/// The position of the brace that closes the map; `text` starts inside the map. Braces in quotes
-/// and comments are ignored.
-fn closing_brace(text: &str) -> Option<usize> {
-    let mut depth = 0usize;
-    let mut quote: Option<char> = None;
-    let mut comment = false;
-    let mut before = ' ';
-    for (index, c) in text.char_indices() {
-        match (quote, c) {
-            _ if comment => comment = c != '\n',
-            (Some(open), _) if c == open && !(open == '"' && before == '\\') => quote = None,
-            (Some(_), _) => {}
-            // A quote inside a word such as `o'neil` is an ordinary character.
-            (None, '"' | '\'') if before.is_whitespace() || "{[,:".contains(before) => {
-                quote = Some(c)
-            }
-            (None, '#') if before.is_whitespace() => comment = true,
-            (None, '{' | '[') => depth += 1,
-            (None, '}') if depth == 0 => return Some(index),
-            (None, '}' | ']') => depth = depth.checked_sub(1)?,
-            (None, _) => {}
-        }
-        before = c;
-    }
-    None
 }
 
 fn node_line(name: &str, links: &[String], watchdog: Option<&str>) -> Result<String, DraftError> {
@@ -301,58 +191,6 @@ mod tests {
         let bad = DraftProtection::Device("{agent: x}\ngroups: {}".to_owned());
         assert!(matches!(
             draft("s", "a", &links(&["10.0.0.1"]), &bad),
-            Err(DraftError::Refused(_))
-        ));
-    }
-
-    #[test]
-    fn an_added_node_leaves_every_other_line_alone() {
-        let text = "# top\ncluster: x # name\nnodes:\n  # the first\n  alpha: {links: [10.0.0.1]} # rack 1\n  beta:\n    links:\n      - 10.0.0.2   # rack 2\n\n# fence\nfencing: none\n";
-        let added = add_node(text, "gamma", &links(&["10.0.0.3"])).unwrap();
-        assert_eq!(added, text.replace("# rack 2\n", "# rack 2\n  gamma: {links: [10.0.0.3]}\n"));
-    }
-
-    #[test]
-    fn a_node_is_added_to_a_flow_map_too() {
-        let text = "cluster: x\nfencing: none\nnodes: {a: {links: [10.0.0.1]}, \"b\": {links: [10.0.0.2]},} # {all}\n";
-        let added = add_node(text, "c", &links(&["10.0.0.3"])).unwrap();
-        assert!(added.contains("{links: [10.0.0.2]}, c: {links: [10.0.0.3]}} # {all}"), "{added}");
-        assert_eq!(parse(&added).unwrap().nodes.len(), 3);
-    }
-
-    #[test]
-    fn blank_lines_and_comments_inside_the_last_node_stay_with_it() {
-        let text = "cluster: x\nfencing: none\nnodes:\n  a:\n\n# odd\n    links: [10.0.0.1]\n\n  # after\ngroups: {}\n";
-        let added = add_node(text, "b", &links(&["10.0.0.3"])).unwrap();
-        assert_eq!(added, text.replace("0.1]\n", "0.1]\n  b: {links: [10.0.0.3]}\n"));
-    }
-
-    #[test]
-    fn quotes_inside_words_hide_no_braces() {
-        let text = "cluster: x\nfencing: none\nnodes: {a: {links: [10.0.0.1], watchdog: /dev/it's}}\n\
-                    groups: {g: {resources: [{process: {command: o'neil}}]}}\n";
-        let added = add_node(text, "b", &links(&["10.0.0.3"])).unwrap();
-        assert!(added.contains("/dev/it's}, b: {links: [10.0.0.3]}}\n"), "{added}");
-    }
-
-    #[test]
-    fn a_node_at_the_end_of_a_file_without_newline() {
-        let text = "cluster: x\nfencing: none\nnodes:\n  a: {links: [10.0.0.1]}";
-        let added = add_node(text, "no", &links(&["10.0.0.3"])).unwrap();
-        assert_eq!(added, format!("{text}\n  \"no\": {{links: [10.0.0.3]}}\n"));
-    }
-
-    #[test]
-    fn invalid_added_node_is_refused() {
-        let text = "cluster: x\nfencing: none\nnodes: {a: {links: [10.0.0.1]}}\n";
-        assert!(matches!(add_node(text, "a", &links(&["10.0.0.3"])), Err(DraftError::Exists(_))));
-        assert!(matches!(add_node(text, "b", &links(&["10.0.0.1"])), Err(DraftError::Refused(_))));
-        assert!(matches!(
-            add_node(text, "b", &links(&["10.0.0.3", "10.1.0.3"])),
-            Err(DraftError::Refused(_))
-        ));
-        assert!(matches!(
-            add_node("nodes: [", "b", &links(&["10.0.0.3"])),
             Err(DraftError::Refused(_))
         ));
     }

@@ -1,5 +1,6 @@
 //! A configuration held against what the installed agents say of themselves.
 
+use super::check_replacement;
 use crate::rules::NODES;
 use crm_collections::SortedMap;
 use crm_config::{
@@ -215,7 +216,7 @@ fn parameters_that_an_agent_refuses_stop_a_new_text_but_not_the_one_in_force() {
     let old = format!("cluster: x\n{NODES}fencing: none\ngroups:\n{}", group("g"));
     assert!(check("x", &old, &Machine).cluster.is_none());
     assert!(parse(&old).is_ok());
-    let replaces = |text: &str| crm_config::check_replacement("x", text, &old, &Machine).cluster;
+    let replaces = |text: &str| check_replacement(text, &old, &Machine).cluster;
     assert!(replaces(&format!("{old}operators: ann\n")).is_some());
     assert!(replaces(&format!("{old}{}", group("h"))).is_none());
 }

@@ -1,7 +1,7 @@
 //! Levels with `all`, and devices that cannot be connected as written.
 
-use super::{NODES, errors, warnings};
-use crm_config::{NoCatalog, check_replacement, parse};
+use super::{NODES, check_replacement, errors, warnings};
+use crm_config::{NoCatalog, parse};
 use crm_core::types::time::Span;
 
 fn fencing(a: &str, b: &str) -> String {
@@ -98,7 +98,6 @@ fn existing_fault_is_a_risk_and_does_not_block_other_changes() {
     let risks = parse(&faulty).unwrap().risks;
     assert!(risks.iter().any(|risk| risk.line == 5 && risk.what.contains("same BMC")), "{risks:?}");
     let changed = format!("# A comment moves every line.\n{faulty}");
-    let accepts =
-        |in_force| check_replacement("x", &changed, in_force, &NoCatalog).cluster.is_some();
+    let accepts = |in_force| check_replacement(&changed, in_force, &NoCatalog).cluster.is_some();
     assert_eq!((accepts(&faulty), accepts(&sound)), (true, false));
 }

@@ -1,7 +1,8 @@
 //! An agent's meta-data decide how its resources are read, and which resources conflict.
 
+use super::check_replacement;
 use crate::rules::NODES;
-use crm_config::{AgentCatalog, Checked, Lookup, NoCatalog, Severity, check, check_replacement};
+use crm_config::{AgentCatalog, Checked, Lookup, NoCatalog, Severity, check};
 use crm_config::{Effect, describe_change, parse};
 use crm_core::model::AgentRef;
 use crm_core::types::time::Span;
@@ -58,7 +59,7 @@ fn a_node_without_the_agent_reads_the_committed_text_alike() {
     assert_eq!(cluster.newer.map(|newer| newer.minor), Some(4));
     assert!(!checked.committed.contains("HELP"));
     // That node can apply a change, too, and still checks it.
-    let replace = |new| check_replacement("x", &text(&[new]), &checked.committed, &NoCatalog);
+    let replace = |new| check_replacement(&text(&[new]), &checked.committed, &NoCatalog);
     assert!(parse(&replace("webcache: 81").committed).is_ok());
     assert!(replace("webcache: many").cluster.is_none());
 }
@@ -88,7 +89,7 @@ fn conflicts_are_refused_in_a_new_text_and_a_risk_in_force() {
     ] {
         assert!(checked(&pair).cluster.is_none(), "{pair:?}");
         let (text, in_force) = (text(&pair), parse(&text(&pair)).expect("it stays in force"));
-        let applied = check_replacement("x", &text, &text, &Machine);
+        let applied = check_replacement(&text, &text, &Machine);
         let described = parse(&applied.committed).unwrap();
         assert!(applied.cluster.is_some(), "{pair:?}: {:?}", applied.diagnostics);
         assert_eq!(described.risks.len(), 1, "{pair:?}: {:?}", described.risks);
@@ -151,6 +152,6 @@ fn a_fault_that_only_changed_meta_data_cause_is_refused() {
         }
     }
     let in_force = checked(&["webcache: 80"]).committed;
-    let applied = check_replacement("x", &text(&["webcache: 80"]), &in_force, &OtherPrimary);
+    let applied = check_replacement(&text(&["webcache: 80"]), &in_force, &OtherPrimary);
     assert!(applied.cluster.is_none(), "{:?}", applied.diagnostics);
 }

@@ -16,7 +16,7 @@ mod spellings;
 mod times;
 mod witness_store;
 
-use crm_config::{NoCatalog, Severity, check};
+use crm_config::{AgentCatalog, Checked, Here, NoCatalog, Severity, check, check_replacement_here};
 
 const NODES: &str = "nodes: {a: {links: [10.0.0.1, 10.1.0.1]}, b: {links: [10.0.0.2, 10.1.0.2]}}\n";
 const ARMED: &str = "nodes:\n  a: {links: [10.0.0.1, 10.1.0.1], watchdog: /dev/watchdog}\n  \
@@ -29,6 +29,12 @@ fn messages(text: &str, severity: Severity) -> Vec<String> {
         .filter(|found| found.severity == severity)
         .map(|found| found.message)
         .collect()
+}
+
+/// Checks `text` as a replacement of `in_force`, on a machine that has measured nothing.
+fn check_replacement(text: &str, in_force: &str, agents: &dyn AgentCatalog) -> Checked {
+    let here = Here { in_force: in_force.to_owned(), ..Here::default() };
+    check_replacement_here("x", text, agents, &here)
 }
 
 fn errors(rest: &str) -> Vec<String> {
