@@ -6,7 +6,7 @@
 //! gets its own call.
 
 use super::{CallContext, command_line, one_call, with_reason};
-use crm_agents::batch_probe::{CLEAR, NAME, NOT_STARTED, RESOURCES, covers};
+use crm_agents::batch_probe::{NAME, NOT_STARTED, RESOURCES, RESULTS, covers};
 use crm_collections::SortedMap;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crm_core::model::{AgentClass, AgentRef, Resource};
@@ -135,6 +135,6 @@ async fn run_batch(
     let (_nobody, mut cancelled) = oneshot::channel();
     let token = format!("{token}.survey");
     let mut result = one_call(context, &batch_probe, &token, &mut cancelled).await.result;
-    let digits = result.attributes.remove(CLEAR)?;
+    let digits = result.attributes.remove(RESULTS)?;
     (result.outcome == OpOutcome::Done && digits.len() == lines.len()).then_some(digits)
 }

@@ -1,5 +1,15 @@
-//! Finds out in one call which of many `process` resources are absent from this node, or which are
-//! valid. The daemon uses this when such calls queue up, and calls only the others one by one.
+//! An internal agent that checks many `process` resources in one call.
+//!
+//! Starting an agent for each resource is slow when many probes or validations are queued. The
+//! daemon then sends them here as one batch, with a line for each resource, and gets a digit for
+//! each line:
+//!
+//! | batch | line | `1` means |
+//! | --- | --- | --- |
+//! | probes | `GROUP/RESOURCE` | `status` would report "not running" |
+//! | validations | the call's environment, as JSON | `validate` would pass and report nothing |
+//!
+//! A `0` is not a failure. The daemon makes the ordinary call for that resource to get the details.
 
 use crm_collections::SortedMap;
 
@@ -7,23 +17,21 @@ use super::Process;
 use super::validate::{OtherProcesses, validate};
 use crate::agents::Agent;
 use crate::contract::fd3_writer::Channel;
-use crate::contract::{Action, Call, Context, Outcome, Parameters};
+use crate::contract::{Action, Call, Context, Failure, Outcome, Parameters};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::supervised::record::Record;
 
 /// The name of this internal agent, which cannot be used in `cluster.yaml`.
 pub const NAME: &str = "crm-survey";
-/// Its parameter has a line for each question: `GROUP/RESOURCE` for a probe, or the environment of
-/// a `validate` as a JSON object.
+/// The parameter that holds the lines of the batch.
 pub const RESOURCES: &str = "resources";
-/// The result attribute, with one digit per line: 1 if `status` would report "not running", or if
-/// `validate` would pass without a remark. It has the name that earlier daemons read.
-pub const CLEAR: &str = "absent";
-/// The reason that `status` would give.
+/// The result attribute that holds the digits. Earlier daemons read it under this name.
+pub const RESULTS: &str = "absent";
+/// The reason that `status` would give for a resource that is not running.
 pub const NOT_STARTED: &str = crate::supervised::status::NOT_STARTED;
 
-/// Whether this probe can cover a resource. With a `pid_file`, a process that we did not start
-/// counts too.
+/// Whether a batch can probe this resource. A batch only reads the records of our own starts, but
+/// with a `pid_file`, a process that we did not start also counts as running.
 pub fn covers(agent: &str, parameters: &SortedMap<String, String>) -> bool {
     agent == "process" && !parameters.contains_key("pid_file")
 }
@@ -49,33 +57,62 @@ impl Agent for BatchProbe {
         if call.action != Action::Status {
             return Ok(());
         }
-        let context = |line: &str| {
-            let (group, resource) = line.split_once('/').unwrap_or(("", line));
-            call.context.of_resource(group, resource)
-        };
+
         let lines = call.parameters.required(RESOURCES)?;
-        let answers = if lines.starts_with('{') {
-            let processes = OtherProcesses::default();
-            lines.lines().map(|line| is_valid(line, &processes) == Some(true)).collect()
-        } else {
-            Record::are_absent(&Vec::<Context>::from_iter(lines.lines().map(context)))?
+        let results = match BatchKind::of(lines) {
+            BatchKind::Probes => probe_all(call, lines)?,
+            BatchKind::Validations => validate_all(lines),
         };
-        let digits = answers.into_iter().map(|is_clear| if is_clear { '1' } else { '0' });
-        call.channel.attribute(CLEAR, digits.collect::<String>());
+
+        let digits: String = results.into_iter().map(|yes| if yes { '1' } else { '0' }).collect();
+        call.channel.attribute(RESULTS, digits);
         Ok(())
     }
 }
 
-fn is_valid(line: &str, processes: &OtherProcesses) -> Option<bool> {
+/// All lines of a batch are of the same kind.
+enum BatchKind {
+    Probes,
+    Validations,
+}
+
+impl BatchKind {
+    fn of(lines: &str) -> BatchKind {
+        let is_json = lines.starts_with('{');
+        if is_json { BatchKind::Validations } else { BatchKind::Probes }
+    }
+}
+
+/// Returns for each line whether the resource is absent from this node.
+fn probe_all(call: &Call, lines: &str) -> Result<Vec<bool>, Failure> {
+    let context_of = |line: &str| {
+        let (group, resource) = line.split_once('/').unwrap_or(("", line));
+        call.context.of_resource(group, resource)
+    };
+    let contexts: Vec<Context> = lines.lines().map(context_of).collect();
+    Record::are_absent(&contexts)
+}
+
+/// Returns for each line whether the validation passes and reports nothing. A warning would be
+/// lost here, so only the ordinary call can deliver it.
+fn validate_all(lines: &str) -> Vec<bool> {
+    // The validations share one list of the machine's processes.
+    let processes = OtherProcesses::default();
+    let passes = |call: Call| validate(&call, &processes).is_ok() && !call.channel.has_sent();
+    lines.lines().map(|line| parse_validation(line).is_some_and(passes)).collect()
+}
+
+/// Builds the `validate` call from its environment. `None` if the line or a parameter is invalid.
+fn parse_validation(line: &str) -> Option<Call> {
     let environment: SortedMap<String, String> = serde_json::from_str(line).ok()?;
     let variable = |name: &str| environment.get(name).cloned();
+
     let meta = Process::meta_data();
     let given = Parameters::read(&meta, variable);
-    let call = Call {
+    Some(Call {
         action: Action::Validate,
         context: Context::read(Process::NAME, variable, &given).ok()?,
         parameters: Parameters::checked(&meta, given).ok()?,
         channel: Channel::new(None),
-    };
-    Some(validate(&call, processes).is_ok() && !call.channel.has_sent())
+    })
 }
