@@ -18,7 +18,7 @@ impl LargePair {
     /// Alpha serves a database of `size` MB, and beta has no copy yet. Each disk is a file of twice that size and 800 MB.
     #[must_use]
     pub fn new(size: u64) -> LargePair {
-        let mut pair = Pair::machines(Options::new(&NODES, 1));
+        let mut pair = Pair::without_database(Options::new(&NODES, 1));
         let disks = NODES.map(|name| Disk::ext4(&pair.lab.node(name).disk, 2 * size + 800));
         for (name, disk) in NODES.iter().zip(&disks) {
             mount(&pair, name, disk);
@@ -37,7 +37,7 @@ impl LargePair {
             &format!("pgbench -i -I dtGvp -s {} postgres && psql -c CHECKPOINT", size.div_ceil(15)),
         );
 
-        pair.found(&pair.devices(), &["timeouts: {status: 30s}"]);
+        pair.found(&pair.protection_yaml(), &["timeouts: {status: 30s}"]);
         pair.lab.wait("both nodes have reported", LONGEST, |_| pair.service().copies.len() == 2);
         start_pgbench(&pair, "alpha", "10.77.0.1");
         LargePair { disks, pair }
@@ -64,7 +64,7 @@ impl LargePair {
         let copied = begun.elapsed();
         pair.lab
             .wait("beta is in sync", LONGEST, |_| can_take_over(&pair.service(), &"beta".into()));
-        pair.wait_whole();
+        pair.wait_for_standby();
         copied
     }
 

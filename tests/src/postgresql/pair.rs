@@ -1,15 +1,24 @@
-//! The pair of docs/layouts/postgresql.md on the nodes `alpha` and `beta`.
+//! The cluster of docs/layouts/postgresql.md: a primary and a standby, on `alpha` and `beta`.
+//!
+//! [`Pair::new`] runs the whole setup. A test that needs another setup calls the steps itself:
+//!
+//! 1. [`Pair::without_database`] creates the nodes;
+//! 2. [`Pair::install`] starts a database on `alpha`, outside the cluster;
+//! 3. [`Pair::found`] founds the cluster;
+//! 4. [`Pair::init`] hands the database to the cluster, which copies it to `beta`.
 
 use super::clients::ask;
 use super::servers::Servers;
 use crate::namespaces::{Laboratory, Node, Options};
 use crm_api::replication::can_take_over;
-use crm_core::data::status::{ManagedStatus, Status};
+use crm_core::data::status::{ManagedStatus, NodeStatus, Status};
 use std::time::Duration;
 
+/// The address that follows the primary.
 pub const WRITERS: &str = "10.77.0.100";
+/// The address that follows the standby, or the primary while there is no standby.
 pub const READERS: &str = "10.77.0.101";
-/// For what takes seconds on a quiet machine.
+/// The time limit of each wait. On an idle machine, the waits take seconds.
 pub const LIMIT: Duration = Duration::from_secs(120);
 const NODES: [&str; 2] = ["alpha", "beta"];
 const MANUAL: &str = include_str!("../../../docs/layouts/postgresql.yaml");
@@ -19,131 +28,162 @@ pub struct Pair {
     pub servers: Servers,
 }
 
+#[derive(Clone, Copy)]
+enum Role {
+    Primary,
+    Standby,
+}
+
 impl Pair {
-    /// A pair with fencing devices that is set up. `keys` are those of the service, in place of
-    /// `sync: on`.
+    /// Sets up a running pair with fencing devices. `service_keys` are lines of YAML that replace
+    /// the service's `sync: on`.
     #[must_use]
-    pub fn new(keys: &[&str]) -> Pair {
-        let mut pair = Pair::machines(Options::new(&NODES, 1));
+    pub fn new(service_keys: &[&str]) -> Pair {
+        let mut pair = Pair::without_database(Options::new(&NODES, 1));
         pair.install("--data-checksums");
-        pair.found(&pair.devices(), keys);
+        pair.found(&pair.protection_yaml(), service_keys);
         pair.init();
         pair
     }
 
+    /// Creates the nodes, and mounts the disk for the database on each.
     #[must_use]
-    pub fn machines(options: Options) -> Pair {
+    pub fn without_database(options: Options) -> Pair {
         let lab = Laboratory::new(options);
         let servers = Servers::new(&lab);
-        servers_of(&lab).for_each(|node| servers.mount(node));
+        database_nodes(&lab).for_each(|node| servers.mount(node));
         Pair { lab, servers }
     }
 
-    /// A server runs on alpha, made with these options of `initdb`. Every other node has an empty
-    /// directory.
-    pub fn install(&self, options: &str) {
-        servers_of(&self.lab).for_each(|node| self.servers.install(node));
-        self.servers.initdb(self.lab.node("alpha"), options);
-        self.servers.start_first(self.lab.node("alpha"));
+    /// Creates and starts a database on `alpha`. The other nodes get an empty data directory.
+    pub fn install(&self, initdb_options: &str) {
+        database_nodes(&self.lab).for_each(|node| self.servers.install(node));
+
+        let alpha = self.lab.node("alpha");
+        self.servers.initdb(alpha, initdb_options);
+        self.servers.start_first(alpha);
     }
 
+    /// The usual `protection` for [`Pair::found`]: heartbeat times and fencing devices.
     #[must_use]
-    pub fn devices(&self) -> String {
-        format!(
-            "heartbeat: {{initdead: 5s, rejoin_after: 500ms}}\n{}",
-            self.lab.fencing_yaml("5s", "300ms")
-        )
+    pub fn protection_yaml(&self) -> String {
+        let fencing = self.lab.fencing_yaml("5s", "300ms");
+        format!("heartbeat: {{initdead: 5s, rejoin_after: 500ms}}\n{fencing}")
     }
 
     /// Founds the cluster with the manual's service and groups.
-    pub fn found(&mut self, protection: &str, keys: &[&str]) {
-        self.lab.found(&self.configuration(protection, keys));
+    pub fn found(&mut self, protection: &str, service_keys: &[&str]) {
+        self.lab.found(&self.configuration(protection, service_keys));
     }
 
+    /// The manual's `cluster.yaml`, with the laboratory's nodes, paths and addresses.
     #[must_use]
-    pub fn configuration(&self, protection: &str, keys: &[&str]) -> String {
-        let (_, manual) = MANUAL.split_once("services:").expect("the manual's service");
-        let manual = crate::layouts::without_uplink(manual)
+    pub fn configuration(&self, protection: &str, service_keys: &[&str]) -> String {
+        let (_, services) = MANUAL.split_once("services:").expect("the manual's service");
+        let services = crate::layouts::without_uplink(services)
             .replace("/15/main", "/main")
             .replace("/var/lib/postgresql", &self.servers.home)
             .replace("192.0.2.", "10.77.0.")
-            .replace("sync: on", &keys.join("\n    "));
-        format!("cluster: lab\n{}{protection}services:{manual}", self.lab.nodes_yaml())
+            .replace("sync: on", &service_keys.join("\n    "));
+        format!("cluster: lab\n{}{protection}services:{services}", self.lab.nodes_yaml())
     }
 
+    /// Runs `crm service init`, and waits until `beta` is the standby of `alpha`.
     pub fn init(&self) {
-        self.lab.wait("both nodes have looked", LIMIT, |_| self.service().copies.len() == 2);
+        self.lab.wait("both nodes have reported", LIMIT, |_| self.service().copies.len() == 2);
         self.lab.node("alpha").crm(&["service", "init", "pg", "--yes"]);
-        assert_eq!(self.wait_whole(), ("alpha", "beta"));
+        assert_eq!(self.wait_for_standby(), ("alpha", "beta"));
     }
 
-    /// Empty while no node has a quorum.
+    /// The status of the service. It is empty while no node has a quorum.
     #[must_use]
     pub fn service(&self) -> ManagedStatus {
-        self.view().and_then(|status| status.services.first()?.managed.clone()).unwrap_or_default()
+        let status = self.cluster_status();
+        status.and_then(|status| status.services.first()?.managed.clone()).unwrap_or_default()
     }
 
-    fn view(&self) -> Option<Status> {
-        let awake = NODES.into_iter().filter(|name| !self.lab.is_frozen(name));
-        self.lab.view_of(&awake.map(str::to_owned).collect::<Vec<_>>())
+    /// A frozen node is not asked, because it would not answer.
+    fn cluster_status(&self) -> Option<Status> {
+        let running = NODES.into_iter().filter(|name| !self.lab.is_frozen(name));
+        self.lab.view_of(&running.map(str::to_owned).collect::<Vec<_>>())
     }
 
     /// Waits until a standby can take over and each address answers in its role. Returns the
     /// primary and the standby.
-    pub fn wait_whole(&self) -> (&'static str, &'static str) {
-        let mut found = None;
-        self.lab.wait("the pair is whole", LIMIT, |lab| {
-            if !self.answers(READERS, "t") || !self.answers(WRITERS, "f") {
-                return false;
-            }
-            let service = self.service();
-            let both = [("alpha", "beta"), ("beta", "alpha")].into_iter();
-            found = { both }.find(|(_, standby)| can_take_over(&service, &(*standby).into()));
-            let obey = |status: Status| {
-                status.nodes.iter().all(|node| {
-                    // The view may still show the run before a restart, so the node is asked too.
-                    let agrees = |own: Status| {
-                        node.incarnation == Some(own.incarnation) && own.applied == status.stamp
-                    };
-                    node.voter
-                        && node.applied == Some(status.stamp)
-                        && lab.node(node.id.as_str()).try_status().is_some_and(agrees)
-                })
-            };
-            found.is_some_and(|(primary, _)| lab.node(primary).has_address(WRITERS))
-                && self.view().is_some_and(obey)
+    pub fn wait_for_standby(&self) -> (&'static str, &'static str) {
+        let mut roles = None;
+        self.lab.wait("a standby can take over", LIMIT, |_| {
+            roles = self.settled_roles();
+            roles.is_some()
         });
-        found.expect("a primary")
+        roles.expect("a primary")
+    }
+
+    /// The primary and the standby, if the pair is ready for a failover.
+    fn settled_roles(&self) -> Option<(&'static str, &'static str)> {
+        if !self.answers_as(READERS, Role::Standby) || !self.answers_as(WRITERS, Role::Primary) {
+            return None;
+        }
+
+        let service = self.service();
+        let (primary, standby) = [("alpha", "beta"), ("beta", "alpha")]
+            .into_iter()
+            .find(|(_, standby)| can_take_over(&service, &(*standby).into()))?;
+        if !self.lab.node(primary).has_address(WRITERS) {
+            return None;
+        }
+
+        let cluster = self.cluster_status()?;
+        let is_settled = cluster.nodes.iter().all(|node| self.is_current_voter(node, &cluster));
+        is_settled.then_some((primary, standby))
+    }
+
+    /// Whether the node votes, and has applied the latest cluster state.
+    fn is_current_voter(&self, node: &NodeStatus, cluster: &Status) -> bool {
+        if !node.voter || node.applied != Some(cluster.stamp) {
+            return false;
+        }
+
+        // After a restart, the cluster's status may still describe the previous daemon instance.
+        // Ask the node itself too.
+        self.lab.node(node.id.as_str()).try_status().is_some_and(|own| {
+            node.incarnation == Some(own.incarnation) && own.applied == cluster.stamp
+        })
     }
 
     /// Waits until this node is the primary and serves both addresses.
     pub fn wait_alone(&self, name: &str) {
         self.lab.wait(&format!("{name} serves both addresses"), LIMIT, |lab| {
-            [WRITERS, READERS]
-                .iter()
-                .all(|at| self.answers(at, "f") && lab.node(name).has_address(at))
+            [WRITERS, READERS].iter().all(|address| {
+                self.answers_as(address, Role::Primary) && lab.node(name).has_address(address)
+            })
         });
     }
 
-    fn answers(&self, address: &str, in_recovery: &str) -> bool {
-        ask(&self.lab, address, "SELECT pg_is_in_recovery()")
-            .is_ok_and(|rows| rows == [in_recovery])
+    /// Whether a client that connects to the address reaches a server in this role.
+    fn answers_as(&self, address: &str, role: Role) -> bool {
+        let expected = match role {
+            Role::Primary => "f",
+            Role::Standby => "t",
+        };
+        ask(&self.lab, address, "SELECT pg_is_in_recovery()").is_ok_and(|rows| rows == [expected])
     }
 
     /// Waits until `crm ARGS` on this node prints the text.
-    pub fn wait_told(&self, name: &str, args: &[&str], text: &str) {
-        self.lab.wait(&format!("crm {args:?} says {text:?}"), LIMIT, |lab| {
+    pub fn wait_for_output(&self, name: &str, args: &[&str], text: &str) {
+        self.lab.wait(&format!("crm {args:?} prints {text:?}"), LIMIT, |lab| {
             lab.node(name).run("crm", args).stdout.contains(text)
         });
     }
 
-    /// Gives the machine power; its daemon does not run yet.
+    /// Powers the node on and mounts its disk, without starting the daemon.
     pub fn power_on(&self, name: &str) {
         self.servers.free_memory(&self.lab, self.lab.node(name));
         self.lab.power_on(name);
         self.servers.mount(self.lab.node(name));
     }
 
+    /// Powers the node on and starts the daemon.
     pub fn boot(&mut self, name: &str) {
         self.power_on(name);
         self.lab.node_mut(name).start_daemon(&[]);
@@ -160,11 +200,11 @@ impl Pair {
 
 impl Drop for Pair {
     fn drop(&mut self) {
-        servers_of(&self.lab).for_each(|node| self.servers.free_memory(&self.lab, node));
+        database_nodes(&self.lab).for_each(|node| self.servers.free_memory(&self.lab, node));
     }
 }
 
 /// The pair, and `gamma` if the laboratory has that node.
-fn servers_of(lab: &Laboratory) -> impl Iterator<Item = &Node> {
+fn database_nodes(lab: &Laboratory) -> impl Iterator<Item = &Node> {
     NODES.into_iter().chain(["gamma"]).filter_map(|name| lab.nodes.get(name))
 }

@@ -234,7 +234,7 @@ fn mariadb_is_flushed_before_a_move_and_gets_its_settings_back_if_that_is_cancel
 #[test]
 fn r43_a_primary_serves_until_the_hook_of_its_address_has_ended() {
     let pair = Pair::new(&[]);
-    let (primary, standby) = pair.wait_whole();
+    let (primary, standby) = pair.wait_for_standby();
     let node = pair.lab.node(primary);
     let hook = format!("sleep 2 && pg_isready -h {WEB} && touch /run/lock/served");
     let text =
@@ -249,7 +249,7 @@ fn r43_a_primary_serves_until_the_hook_of_its_address_has_ended() {
 #[test]
 fn r43_a_switchover_waits_for_a_lock_and_can_be_called_off_meanwhile() {
     let pair = Pair::new(&[]);
-    let (primary, standby) = pair.wait_whole();
+    let (primary, standby) = pair.wait_for_standby();
     let node = pair.lab.node(primary);
     let keys = "pg primary, drain: 120s, on_drain: touch /run/lock/draining,";
     let text = node.crm(&["config"]).replace("pg primary,", keys);

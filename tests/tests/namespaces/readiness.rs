@@ -259,7 +259,7 @@ fn i11_standbys_of_the_documented_layouts_raise_no_alarm_for_what_is_on_the_volu
 #[test]
 fn i11_a_healthy_postgresql_pair_is_ready_and_its_standby_is_no_second_copy() {
     let pair = Pair::new(&[]);
-    let (primary, _) = pair.wait_whole();
+    let (primary, _) = pair.wait_for_standby();
     let file = pair.lab.node(primary).etc("cluster.yaml");
     let config = std::fs::read_to_string(&file).expect("the configuration");
     std::fs::write(file, config + "\nreadiness: {interval: 4s}\n").expect("written");

@@ -205,7 +205,7 @@ reboot: {command: pkill -x crmd}\n";
 #[test]
 fn the_address_of_a_primary_stays_until_the_switchover_is_prepared() {
     let pair = Pair::new(&[]);
-    let (primary, standby) = pair.wait_whole();
+    let (primary, standby) = pair.wait_for_standby();
     let node = pair.lab.node(standby);
     let text = node.crm(&["config"]) + "reboot: {command: exit 9}\n";
     std::fs::write(node.etc("cluster.yaml"), text).expect("an edit");

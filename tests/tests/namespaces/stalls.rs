@@ -133,18 +133,18 @@ fn a_primary_fails_over_when_it_hangs_but_not_when_it_stalls() {
     let standby = || pair.sql("beta", "SELECT pg_postmaster_start_time()");
     let started = standby();
     outlasts(lab, "pg", 28, || suspend(lab, "alpha", "postgres"));
-    assert_eq!((pair.wait_whole(), standby()), (("alpha", "beta"), started.clone()));
+    assert_eq!((pair.wait_for_standby(), standby()), (("alpha", "beta"), started.clone()));
 
     let (end, began) = (suspend(lab, "beta", "postgres"), Instant::now());
     lab.wait("the standby is reported", LIMIT, |_| lab.node("beta").log().contains("is silent"));
     lab.wait("the stall ends", LIMIT, |_| began.elapsed() >= Duration::from_secs(28));
     end();
-    assert_eq!((pair.wait_whole(), standby()), (("alpha", "beta"), started));
+    assert_eq!((pair.wait_for_standby(), standby()), (("alpha", "beta"), started));
 
     drop(suspend(lab, "alpha", "postgres"));
     let has_moved = |lab: &Laboratory| lab.place("pg") == Some(("beta".to_owned(), true));
     takes(lab, "the standby takes over", [30, 75], has_moved);
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
 }
 
 /// The nodes share a kernel, so each has its own device under the common name. Alpha's is a file

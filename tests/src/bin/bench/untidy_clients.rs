@@ -74,7 +74,7 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
 /// Switches over during a request and a transaction that take this long. Returns how many requests
 /// have failed, and the longest wait of a new client.
 fn one_move(pair: &Pair, seconds: u32) -> (usize, Duration) {
-    let (_, standby) = pair.wait_whole();
+    let (_, standby) = pair.wait_for_standby();
     let (lab, client) = (&pair.lab, pair.lab.client_process());
     let session = || in_network_of(client, || Connection::open(WRITERS, PATIENCE));
 

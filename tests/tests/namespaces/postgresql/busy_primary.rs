@@ -7,10 +7,10 @@ const INSERT: &str = "INSERT INTO t VALUES (0)";
 
 /// Three of the ten connections are reserved for superusers.
 fn with_ten_connections() -> Pair {
-    let mut pair = Pair::machines(Options::new(&["alpha", "beta"], 1));
+    let mut pair = Pair::without_database(Options::new(&["alpha", "beta"], 1));
     pair.install("--data-checksums");
     pair.shell("alpha", "echo max_connections=10 >>main/postgresql.conf; pg_ctl restart -l log");
-    pair.found(&pair.devices(), &[]);
+    pair.found(&pair.protection_yaml(), &[]);
     pair.init();
     pair
 }
@@ -39,7 +39,7 @@ fn a_hanging_standby_is_given_up_although_waiting_commits_hold_every_connection(
 
     pair.lab.wait("a commit", LIMIT, |lab| ask(lab, WRITERS, INSERT).is_ok());
     pair.shell("beta", &format!("kill -CONT {receiver} || true"));
-    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn it_is_reported_when_only_the_connections_for_superusers_are_left() {
     const WARNING: &str = "all 7 connections for ordinary roles are in use";
     let pair = with_ten_connections();
     start_sessions(&pair, 7, "SELECT pg_sleep(600)");
-    pair.wait_told("alpha", &["status"], WARNING);
+    pair.wait_for_output("alpha", &["status"], WARNING);
     assert!(ask(&pair.lab, WRITERS, INSERT).is_err());
 
     end_sessions(&pair);
@@ -75,6 +75,6 @@ fn a_lock_on_the_catalog_is_reported_and_stops_no_server() {
     });
 
     end_sessions(&pair);
-    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
     assert_eq!(servers(), before);
 }

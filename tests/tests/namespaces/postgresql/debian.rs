@@ -15,7 +15,7 @@ pub(super) struct Debian {
 impl Debian {
     /// Each node has the cluster `15/main`. That of alpha runs, with the roles and the table `t`.
     pub(super) fn install(options: Options) -> Debian {
-        let debian = Debian { pair: Pair::machines(options) };
+        let debian = Debian { pair: Pair::without_database(options) };
         for name in TWO {
             debian.mount(name);
             debian.run(name, "
@@ -55,7 +55,7 @@ impl Debian {
             "services:{}",
             crm_tests::layouts::without_uplink(service).replace("192.0.2.", "10.77.0.")
         );
-        let (nodes, devices) = (self.pair.lab.nodes_yaml(), self.pair.devices());
+        let (nodes, devices) = (self.pair.lab.nodes_yaml(), self.pair.protection_yaml());
         format!("cluster: lab\n{nodes}{devices}{}", if with_service { &service } else { "" })
     }
 

@@ -8,17 +8,17 @@ use std::process::{Command, Stdio};
 
 #[test]
 fn a_full_disk_and_a_hanging_disk_move_the_primary() {
-    let mut pair = Pair::machines(Options::new(TWO, 1));
+    let mut pair = Pair::without_database(Options::new(TWO, 1));
     let (disk, home) = (Disk::ext4(&pair.lab.directory, 400), pair.servers.home.clone());
     pair.servers
         .as_root(pair.lab.node("alpha"), &format!("mount {} {home}", disk.device.display()));
     pair.install("--data-checksums");
-    pair.found(&pair.devices(), &["timeouts: {status: 4s, stop: 8s}"]);
+    pair.found(&pair.protection_yaml(), &["timeouts: {status: 4s, stop: 8s}"]);
     pair.init();
     let mut traffic = Traffic::start(&pair);
 
     pair.shell("alpha", "fallocate -l $(($(df --output=avail . | tail -1) - 20000))K filler");
-    pair.wait_told("beta", &["service", "status", "pg"], "is full");
+    pair.wait_for_output("beta", &["service", "status", "pg"], "is full");
     pair.shell(
         "alpha",
         "psql -c \"SELECT pg_logical_emit_message(true, 'fill', repeat('x', 60000000))\" || true",
@@ -26,10 +26,10 @@ fn a_full_disk_and_a_hanging_disk_move_the_primary() {
     pair.lab.wait_running("pg", "beta");
     traffic.goes_on(&pair, "the primary's disk is full");
     pair.shell("alpha", "rm filler");
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
     wait_possible(&pair.lab, "pg", "alpha");
     pair.lab.node("alpha").crm(&["migrate", "pg"]);
-    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
     traffic.goes_on(&pair, "switchover");
 
     // The laboratory cannot end a process that waits for a disk, so the disk answers again when the power is cut. It also does

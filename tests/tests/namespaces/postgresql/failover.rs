@@ -19,12 +19,12 @@ fn each_machine_loses_power_under_3000_inserts() {
         // The pid in the file that the crash has left is another process's now.
         pair.shell(primary, "sleep 600 >/dev/null 2>&1 & sed -i \"1s/.*/$!/\" main/postmaster.pid");
         pair.lab.node_mut(primary).start_daemon(&[]);
-        assert_eq!(pair.wait_whole(), (standby, primary));
+        assert_eq!(pair.wait_for_standby(), (standby, primary));
         pair.shell(primary, "pgrep -u postgres -x sleep");
     }
     traffic.load.wait_for(&pair.lab, 3000_usize.saturating_sub(traffic.load.count()));
     traffic.judge(&pair);
-    pair.wait_told(
+    pair.wait_for_output(
         "beta",
         &["service", "status", "pg"],
         "timeline 3: written by alpha, promoted at",
@@ -37,50 +37,50 @@ fn servers_are_killed_and_machines_go_off() {
     let mut traffic = Traffic::start(&pair);
     pair.servers.kill(pair.lab.node("alpha"));
     traffic.goes_on(&pair, "the primary's server is killed");
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
 
     pair.servers.kill(pair.lab.node("alpha"));
     traffic.goes_on(&pair, "the standby's server is killed");
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
 
     TWO.iter().for_each(|name| pair.servers.kill(pair.lab.node(name)));
     traffic.goes_on(&pair, "both servers are killed");
-    let (primary, standby) = pair.wait_whole();
+    let (primary, standby) = pair.wait_for_standby();
     assert!(pair.lab.fenced().is_empty());
 
     pair.lab.power_off(standby);
     pair.wait_alone(primary);
     traffic.goes_on(&pair, "the standby loses power");
     pair.boot(standby);
-    assert_eq!(pair.wait_whole(), (primary, standby));
+    assert_eq!(pair.wait_for_standby(), (primary, standby));
 
     pair.lab.set_fencing(FenceMode::Fails);
     TWO.iter().for_each(|name| pair.lab.power_off(name));
     TWO.iter().for_each(|name| pair.boot(name));
     traffic.goes_on(&pair, "both machines go off and on");
-    assert_eq!(pair.wait_whole(), (primary, standby));
+    assert_eq!(pair.wait_for_standby(), (primary, standby));
     traffic.judge(&pair);
 }
 
 #[test]
 fn a_silent_primary_is_replaced_only_after_a_proof() {
     let mut pair =
-        Pair::machines(Options { beside: vec!["gateway".into()], ..Options::new(TWO, 1) });
+        Pair::without_database(Options { beside: vec!["gateway".into()], ..Options::new(TWO, 1) });
     pair.install("--data-checksums");
     let gateway = pair.lab.address("gateway", 0);
-    pair.found(&format!("{}tiebreak: {{ping: {gateway}}}\n", pair.devices()), &[]);
+    pair.found(&format!("{}tiebreak: {{ping: {gateway}}}\n", pair.protection_yaml()), &[]);
     pair.init();
     let mut traffic = Traffic::start(&pair);
     let is_standby = |pair: &Pair, name| pair.sql(name, "SELECT pg_is_in_recovery()") == "t";
 
     pair.lab.isolate("gateway", 0, true);
     pair.lab.set_rules(&Rule::between("alpha", "beta", 1));
-    TWO.iter().for_each(|name| pair.wait_told(name, &["status"], "there is no quorum"));
+    TWO.iter().for_each(|name| pair.wait_for_output(name, &["status"], "there is no quorum"));
     assert!(pair.lab.fence_requests().is_empty(), "without the gateway no node shoots");
     assert!(is_standby(&pair, "beta") && pair.lab.node("alpha").has_address(WRITERS));
     pair.lab.set_rules(&[]);
     traffic.goes_on(&pair, "the gateway is gone and the link is cut");
-    pair.wait_whole();
+    pair.wait_for_standby();
     pair.lab.isolate("gateway", 0, false);
 
     pair.lab.set_rules(&Rule::between("alpha", "beta", 1));
@@ -90,7 +90,7 @@ fn a_silent_primary_is_replaced_only_after_a_proof() {
     assert_eq!(fenced.len(), 1);
     pair.lab.set_rules(&[]);
     pair.boot(&fenced[0]);
-    let (primary, standby) = pair.wait_whole();
+    let (primary, standby) = pair.wait_for_standby();
 
     pair.lab.set_fencing(FenceMode::Fails);
     let asked = pair.lab.fence_requests().len();
@@ -99,7 +99,7 @@ fn a_silent_primary_is_replaced_only_after_a_proof() {
     assert!(is_standby(&pair, standby) && !pair.lab.node(standby).has_address(WRITERS));
     pair.lab.freeze(primary, false);
     traffic.goes_on(&pair, "the primary freezes and thaws, and its device fails");
-    let (primary, standby) = pair.wait_whole();
+    let (primary, standby) = pair.wait_for_standby();
 
     pair.lab.power_off(primary);
     pair.lab.wait("the operator's word counts", LIMIT, |lab| {
@@ -115,7 +115,7 @@ fn a_silent_primary_is_replaced_only_after_a_proof() {
 fn a_witness_decides_and_its_loss_stops_nothing() {
     let options =
         Options { beside: vec!["witness".into()], watchdogs: true, ..Options::new(TWO, 1) };
-    let mut pair = Pair::machines(options);
+    let mut pair = Pair::without_database(options);
     pair.install("--data-checksums");
     let times =
         "heartbeat: {initdead: 5s, lease: 3s, stop_margin: 1s, watchdog: 3s, rejoin_after: 500ms}";
@@ -142,7 +142,7 @@ fn a_witness_decides_and_its_loss_stops_nothing() {
     pair.lab.node_mut("witness").end_witness();
     pair.lab.beats("alpha", A_WHILE);
     traffic.goes_on(&pair, "the witness is gone");
-    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
     start_witness(&mut pair);
 
     pair.lab.isolate("alpha", 0, true);

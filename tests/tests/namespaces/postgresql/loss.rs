@@ -23,14 +23,14 @@ fn without_sync_the_missing_rows_are_those_that_the_old_primary_exports() {
         pair.lab.power_off(primary);
         pair.wait_alone(standby);
         pair.boot(primary);
-        assert_eq!(pair.wait_whole(), (standby, primary));
+        assert_eq!(pair.wait_for_standby(), (standby, primary));
         let rows = exported(&pair, primary);
-        pair.wait_told(
+        pair.wait_for_output(
             standby,
             &["status"],
             &format!("transactions of service pg are only on {primary}"),
         );
-        pair.wait_told(primary, &["service", "lost", "pg"], "desc: COMMIT");
+        pair.wait_for_output(primary, &["service", "lost", "pg"], "desc: COMMIT");
         named.extend(rows);
     }
     load.wait_for(&pair.lab, 3000_usize.saturating_sub(load.count()));
@@ -52,7 +52,7 @@ fn i8_without_sync_a_planned_move_loses_nothing() {
     // Until then, the role would return to alpha as its first choice.
     pair.wait_alone("beta");
     crm(&["online", "alpha"]);
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
 
     // Both servers still report a connection, but no WAL arrives.
     let nft = |rules: &str| assert_eq!(pair.lab.node("alpha").run("nft", &[rules]).code, 0);
@@ -60,7 +60,7 @@ fn i8_without_sync_a_planned_move_loses_nothing() {
          iifname != lo meta l4proto tcp drop; }; }");
     load.wait_for(&pair.lab, 30);
     crm(&["standby", "beta", "--yes", "--no-wait"]);
-    pair.wait_told("beta", &["why", "pg"], "until the standby of pg on alpha has caught up");
+    pair.wait_for_output("beta", &["why", "pg"], "until the standby of pg on alpha has caught up");
     pair.lab.beats("alpha", 20);
     load.wait_for(&pair.lab, 30);
 
@@ -72,7 +72,7 @@ fn i8_without_sync_a_planned_move_loses_nothing() {
     nft("delete table ip fault");
     crm(&["online", "beta"]);
     pair.lab.node_mut("beta").start_daemon(&[]);
-    pair.wait_whole();
+    pair.wait_for_standby();
     assert_eq!(load.end(&pair.lab, WRITERS).1, [0; 0]);
 }
 
@@ -82,17 +82,17 @@ fn a_copy_that_lacks_commits_is_promoted_only_by_the_operator() {
     pair.lab.node("alpha").crm(&["standby", "beta"]);
     // The command ends when beta is empty. The check also judges whether readers are served.
     pair.lab.wait_running("readers", "alpha");
-    pair.wait_told("alpha", &["status"], "service pg has no standby that can take over");
+    pair.wait_for_output("alpha", &["status"], "service pg has no standby that can take over");
     assert_eq!(pair.lab.node("alpha").run("crm", &["status", "--check"]).code, 1);
-    pair.wait_told("alpha", &["status"], "commits wait for no standby");
+    pair.wait_for_output("alpha", &["status"], "commits wait for no standby");
     pair.sql("alpha", "INSERT INTO t VALUES (1)");
     pair.lab.power_off("alpha");
     // A node in standby switches nothing off, and this device cannot be asked.
-    pair.wait_told("beta", &["status"], "crm confirm-dead alpha");
+    pair.wait_for_output("beta", &["status"], "crm confirm-dead alpha");
     pair.lab.node("beta").crm(&["confirm-dead", "alpha", "--i-am-certain", "alpha"]);
-    pair.wait_told("beta", &["status"], "service pg has no primary");
+    pair.wait_for_output("beta", &["status"], "service pg has no primary");
     pair.lab.node("beta").crm(&["online", "beta", "--no-wait"]);
-    pair.wait_told("beta", &["why", "pg"], "may lack acknowledged commits");
+    pair.wait_for_output("beta", &["why", "pg"], "may lack acknowledged commits");
     pair.lab.wait("beta's server answers", LIMIT, |_| {
         pair.shell("beta", "if pg_isready -q; then echo ready; fi") == "ready"
     });
@@ -105,7 +105,7 @@ fn a_copy_that_lacks_commits_is_promoted_only_by_the_operator() {
     pair.power_on("alpha");
     pair.shell("alpha", "rm -f main/postmaster.pid .s.PGSQL.*; pg_ctl start -l log");
     pair.lab.node_mut("alpha").start_daemon(&[]);
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
     assert_eq!(exported(&pair, "alpha"), [1].into());
 
     // A rewind was cut off, and has left a ruin.
@@ -114,7 +114,7 @@ fn a_copy_that_lacks_commits_is_promoted_only_by_the_operator() {
     pair.power_on("alpha");
     pair.shell("alpha", "touch main.crm/rewinding; rm -r main/base");
     pair.lab.node_mut("alpha").start_daemon(&[]);
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
 
     // The cluster promotes alpha, and somebody promotes beta by hand: both are on timeline 3.
     pair.lab.power_off("beta");
@@ -124,9 +124,9 @@ fn a_copy_that_lacks_commits_is_promoted_only_by_the_operator() {
         pg_ctl start -l log -o '-c primary_conninfo= -c synchronous_standby_names='; pg_ctl promote; \
         psql -c 'INSERT INTO t VALUES (2)'; test -e main/pg_wal/00000003.history");
     pair.lab.node_mut("beta").start_daemon(&[]);
-    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
     assert_eq!(pair.sql("beta", "SELECT count(*) FROM t"), "0");
-    pair.wait_told("beta", &["service", "lost", "pg"], "kept-1");
+    pair.wait_for_output("beta", &["service", "lost", "pg"], "kept-1");
 }
 
 #[test]
@@ -134,13 +134,13 @@ fn with_sync_required_commits_wait_and_a_cancelled_one_raises_an_alarm() {
     let mut pair = Pair::new(&["sync: required"]);
     // The agent reads the log of a server that it has started itself.
     pair.lab.node("alpha").crm(&["migrate", "pg"]);
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
     pair.lab.power_off("alpha");
-    pair.wait_told("beta", &["status"], "the commits of service pg wait for a standby");
+    pair.wait_for_output("beta", &["status"], "the commits of service pg wait for a standby");
     assert!(ask(&pair.lab, WRITERS, "INSERT INTO t VALUES (1)").is_err());
     let cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = 'client'";
     assert_eq!(pair.sql("beta", cancel), "t");
-    pair.wait_told(
+    pair.wait_for_output(
         "beta",
         &["status"],
         "1 commits of service pg were acknowledged without the standby",

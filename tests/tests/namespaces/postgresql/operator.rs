@@ -23,15 +23,15 @@ fn wait_stopped(pair: &Pair, name: &str) {
 
 #[test]
 fn init_checks_both_sides_and_takes_the_running_server_over() {
-    let mut pair = Pair::machines(Options::new(TWO, 1));
+    let mut pair = Pair::without_database(Options::new(TWO, 1));
     // Without checksums, which version 18 makes by default, a setting needs a restart.
     pair.install("$(initdb --help | grep -o -e --no-data-checksums)");
     // The package makes a database on every machine.
     pair.servers.initdb(pair.lab.node("beta"), "");
     pair.shell("beta", "cp .pgpass right; echo '*:*:*:*:wrong' >.pgpass");
-    pair.found(&pair.devices().replace("initdead: 5s", "deadtime: 4s, initdead: 12s"), &[]);
-    pair.wait_told("alpha", &["status"], "`crm service init pg`");
-    pair.wait_told("alpha", &["service", "status", "pg"], "password authentication failed");
+    pair.found(&pair.protection_yaml().replace("initdead: 5s", "deadtime: 4s, initdead: 12s"), &[]);
+    pair.wait_for_output("alpha", &["status"], "`crm service init pg`");
+    pair.wait_for_output("alpha", &["service", "status", "pg"], "password authentication failed");
     let said = refused(&pair, "alpha", &["service", "init", "pg"]);
     assert!(said.contains("wal_log_hints = on") && said.contains("--yes"), "{said}");
     let said = refused(&pair, "alpha", &["service", "init", "pg", "--yes"]);
@@ -47,12 +47,12 @@ fn init_checks_both_sides_and_takes_the_running_server_over() {
     });
     pair.init();
     pair.shell("beta", "test -e main.crm/kept-1/PG_VERSION");
-    pair.wait_told("beta", &["why", "pg"], "sync on, max_lag 16.0 MiB, max_lag_age 30s");
+    pair.wait_for_output("beta", &["why", "pg"], "sync on, max_lag 16.0 MiB, max_lag_age 30s");
 
     let (second, ledger) = (server(&pair, "beta"), pair.service().ledger.expect("a ledger"));
     for name in TWO {
         pair.lab.node_mut(name).upgrade(&crm_program());
-        assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+        assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
         let seen = pair.lab.node(name).run("ps", &["axeww"]).stdout + &pair.lab.node(name).log();
         assert!(!seen.contains(PASSWORD), "{seen}");
     }
@@ -61,13 +61,13 @@ fn init_checks_both_sides_and_takes_the_running_server_over() {
     pair.lab.node("beta").crm(&["stop", "pg"]);
     TWO.iter().for_each(|name| wait_stopped(&pair, name));
     pair.lab.node("beta").crm(&["start", "pg"]);
-    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
     assert_eq!(pair.service().ledger.expect("a ledger").promotions, ledger.promotions);
 
     refused(&pair, "beta", &["service", "rejoin", "pg", "alpha", "--yes"]);
     pair.lab.node("alpha").crm(&["service", "rejoin", "pg", "beta", "--yes"]);
     pair.shell("beta", "test -e main.crm/kept-2/PG_VERSION");
-    pair.wait_whole();
+    pair.wait_for_standby();
     pair.lab.node("alpha").crm(&["leave"]);
     pair.wait_alone("beta");
     wait_stopped(&pair, "alpha");
@@ -85,7 +85,7 @@ fn a_switchover_copies_nothing_and_is_refused_while_the_standby_lags() {
         let preview = pair.lab.node("alpha").crm(&["migrate", "pg", "--dry-run"]);
         assert!(preview.contains(&format!("whose primary goes to {}", roles.0)), "{preview}");
         pair.lab.node("alpha").crm(&["migrate", "pg"]);
-        assert_eq!(pair.wait_whole(), roles);
+        assert_eq!(pair.wait_for_standby(), roles);
         traffic.goes_on(&pair, "switchover");
     }
     TWO.iter().for_each(|name| drop(pair.shell(name, &format!("rm main/{name}"))));
@@ -95,13 +95,13 @@ fn a_switchover_copies_nothing_and_is_refused_while_the_standby_lags() {
     let said = refused(&pair, "alpha", &["migrate", "pg"]);
     assert!(said.contains("`max_lag_age` allows 3s"), "{said}");
     pair.sql("beta", "SELECT pg_wal_replay_resume()");
-    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
 
     // Both are standbys. The record knows whose data count.
     pair.lab.node("alpha").crm(&["stop", "pg"]);
     pair.shell("alpha", "touch main/standby.signal");
     pair.lab.node("alpha").crm(&["start", "pg"]);
-    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
     traffic.judge(&pair);
 }
 

@@ -8,7 +8,7 @@ use crm_tests::postgresql::{Connection, Pair, Servers, WRITERS};
 use std::time::Duration;
 
 fn site() -> DatabaseSite<Pair> {
-    let mut pair = Pair::machines(Options::new(TWO, 1));
+    let mut pair = Pair::without_database(Options::new(TWO, 1));
     pair.install("--data-checksums");
     pair.sql("alpha", "CREATE TABLE bulk (data text)");
     pair.found(&(patient(HEARTBEAT) + &pair.lab.fencing_yaml("5s", "300ms")), &[]);

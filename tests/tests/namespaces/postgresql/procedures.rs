@@ -29,12 +29,12 @@ fn end(debian: &Debian, load: Load) -> Written {
 /// Kills the primary's server under load, and waits until the pair is whole with swapped roles.
 fn fail_over(debian: &Debian, load: &Load) {
     let pair = &debian.pair;
-    let (primary, standby) = pair.wait_whole();
+    let (primary, standby) = pair.wait_for_standby();
     load.wait_for(&pair.lab, 200);
     pair.servers.kill(pair.lab.node(primary));
     pair.lab.wait_running("pg", standby);
     load.wait_for(&pair.lab, 200);
-    assert_eq!(pair.wait_whole(), (standby, primary));
+    assert_eq!(pair.wait_for_standby(), (standby, primary));
 }
 
 /// Waits until `crm status` reports no problems. As an operator would, it first removes the unacknowledged
@@ -59,7 +59,7 @@ fn pgbackrest_restores_to_a_moment_after_two_failovers_and_creates_a_standby() {
         RESTORE.split("```").nth(1).expect("a file").trim_start_matches("ini"),
     );
     debian.follow(RESTORE, "Back up");
-    assert_eq!(debian.pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(debian.pair.wait_for_standby(), ("alpha", "beta"));
 
     let load = Load::start(&debian.pair.lab, &[WRITERS]);
     load.wait_for(&debian.pair.lab, 200);
@@ -71,7 +71,7 @@ fn pgbackrest_restores_to_a_moment_after_two_failovers_and_creates_a_standby() {
     wait_healthy(&debian);
     // The restore is made on the node that is the standby by then.
     debian.run("alpha", "crm migrate pg beta");
-    assert_eq!(debian.pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(debian.pair.wait_for_standby(), ("beta", "alpha"));
     load.wait_for(&debian.pair.lab, 200);
     let before = Instant::now();
     let moment = debian.sql("beta", "SELECT clock_timestamp()");
@@ -80,7 +80,7 @@ fn pgbackrest_restores_to_a_moment_after_two_failovers_and_creates_a_standby() {
     let (written, _) = load.end(&debian.pair.lab, WRITERS);
 
     debian.follow(&RESTORE.replace("2026-03-01 12:00:00+00", &moment), "Restore");
-    assert_eq!(debian.pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(debian.pair.wait_for_standby(), ("alpha", "beta"));
     for name in TWO {
         let missing = missing(&debian, name, &written);
         assert!(
@@ -98,7 +98,7 @@ fn pgbackrest_restores_to_a_moment_after_two_failovers_and_creates_a_standby() {
     let text = debian.configuration(true).replace("    sync: on", &format!("    sync: on\n{line}"));
     fs::write(file, text).expect("cluster.yaml");
     debian.follow(RESTORE, "Create standbys from the backup");
-    assert_eq!(debian.pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(debian.pair.wait_for_standby(), ("alpha", "beta"));
     debian
         .run("beta", "grep 'restore command end: completed' /var/log/pgbackrest/main-restore.log");
     let load = Load::start(&debian.pair.lab, &[WRITERS]);
@@ -116,12 +116,12 @@ fn pg_upgrade_keeps_every_row_and_the_cluster_rebuilds_the_standby() {
     let (old_system, load) = (system(), Load::start(&debian.pair.lab, &[WRITERS]));
     fail_over(&debian, &load);
     debian.run("alpha", "crm migrate pg alpha");
-    assert_eq!(debian.pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(debian.pair.wait_for_standby(), ("alpha", "beta"));
     wait_healthy(&debian);
 
     debian.install_version("17");
     debian.follow(UPGRADE, "A major version");
-    assert_eq!(debian.pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(debian.pair.wait_for_standby(), ("alpha", "beta"));
     assert_ne!(system(), old_system);
     for name in TWO {
         assert!(debian.sql(name, "SHOW server_version").starts_with("17."));
@@ -153,7 +153,7 @@ fn a_running_patroni_pair_is_taken_over_without_a_restart() {
 
     let since = Instant::now();
     debian.follow(MIGRATE, "Take over");
-    assert_eq!(debian.pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(debian.pair.wait_for_standby(), ("alpha", "beta"));
     say(format!("the longest pause of the writes was {:.2?}", load.gap(since)));
     assert_eq!(started(), before);
     assert_eq!(debian.sql("alpha", "SELECT slot_name FROM pg_replication_slots"), "crm_beta");

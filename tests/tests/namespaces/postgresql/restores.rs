@@ -54,7 +54,7 @@ fn r29_no_other_replica_counts_as_the_standby_and_a_restored_standby_is_not_prom
     pair.lab.wait("the standby has a new name", LIMIT, |_| {
         awaited() != copied && pair.sql("alpha", counted) == "crm_beta|1"
     });
-    pair.wait_whole();
+    pair.wait_for_standby();
 
     commit(&pair, "alpha", 1);
     pair.lab.beats("alpha", 3);
@@ -63,8 +63,8 @@ fn r29_no_other_replica_counts_as_the_standby_and_a_restored_standby_is_not_prom
     // The server stops last, or the daemon could start it again on the newer data.
     pair.shell("beta", "mv main newer; mv backup main; pg_ctl stop -D newer -m immediate || true");
     pair.lab.set_fencing(FenceMode::Works);
-    pair.wait_told("beta", &["why", "pg"], "was acknowledged in its name");
-    pair.wait_told("beta", &["status"], "service pg has no primary");
+    pair.wait_for_output("beta", &["why", "pg"], "was acknowledged in its name");
+    pair.wait_for_output("beta", &["status"], "service pg has no primary");
     assert_eq!(pair.sql("beta", "SELECT pg_is_in_recovery()"), "t");
 }
 
@@ -90,12 +90,12 @@ fn r30_a_restored_primary_stays_closed_until_the_operator_chooses_either_copy() 
     crm(&["start", "pg", "--no-wait"]);
     wait_closed();
     for name in ["alpha", "beta"] {
-        pair.wait_told("alpha", &["why", "pg"], &format!("`crm service promote pg {name}`"));
+        pair.wait_for_output("alpha", &["why", "pg"], &format!("`crm service promote pg {name}`"));
     }
     // The first start on a backup renames this file.
     pair.shell("alpha", "test -e main/backup_label");
     crm(&["service", "promote", "pg", "beta", "--yes"]);
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
     assert_eq!(rows(&pair, "beta"), "1");
 
     // A recovery during maintenance begins a later timeline, and the operator keeps its result.
@@ -114,7 +114,7 @@ fn r30_a_restored_primary_stays_closed_until_the_operator_chooses_either_copy() 
     crm(&["maintenance", "off"]);
     wait_closed();
     crm(&["service", "promote", "pg", "beta", "--yes"]);
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
     assert_eq!([rows(&pair, "alpha"), rows(&pair, "beta")], ["1", "1"]);
     pair.shell("alpha", "test -e main.crm/kept-2/PG_VERSION");
 }

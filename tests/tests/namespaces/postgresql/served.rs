@@ -46,7 +46,7 @@ struct Site {
 
 impl Site {
     fn new() -> Site {
-        let pair = Pair::machines(Options::new(TWO, 2));
+        let pair = Pair::without_database(Options::new(TWO, 2));
         let disks = TWO.iter().map(|name| {
             let folder = pair.lab.directory.join(format!("disk-{name}"));
             std::fs::create_dir(&folder).expect("a folder");
@@ -57,7 +57,8 @@ impl Site {
         site.pair.install("--data-checksums");
 
         let pair = &mut site.pair;
-        let mut text = pair.configuration(&pair.devices(), &["timeouts: {status: 4s, stop: 8s}"]);
+        let mut text =
+            pair.configuration(&pair.protection_yaml(), &["timeouts: {status: 4s, stop: 8s}"]);
         for name in TWO {
             let [clients, own] = [0, 1].map(|link| pair.lab.address(name, link));
             text = text.replace(&format!("{clients}, {own}"), &format!("{own}, {clients}"));
@@ -88,7 +89,7 @@ impl Site {
 
     /// Causes the fault, waits for the cluster's answer to it, and repairs it.
     fn suffer(&mut self, fault: Fault, load: &Load) {
-        let (primary, standby) = self.pair.wait_whole();
+        let (primary, standby) = self.pair.wait_for_standby();
         let pair = &self.pair;
         let takes_over = || pair.lab.wait_running("writers", standby);
         let hang = "server=$(head -1 main/postmaster.pid); kill -STOP $server $(pgrep -P $server)";
@@ -143,9 +144,9 @@ impl Site {
             }
         }
         load.wait_for(&self.pair.lab, 200);
-        self.pair.wait_whole();
+        self.pair.wait_for_standby();
         self.pair.lab.node("alpha").crm(&["clear"]);
-        self.pair.sql(self.pair.wait_whole().0, "CHECKPOINT");
+        self.pair.sql(self.pair.wait_for_standby().0, "CHECKPOINT");
     }
 
     /// No acknowledged row is lost, and every outage is reported with its length.
@@ -182,7 +183,7 @@ fn the_primary_follows_its_clients() {
     let mut site = Site::new();
     let load = Load::start(&site.pair.lab, &[WRITERS]);
     site.suffer(Fault::PrimaryLosesClients, &load);
-    assert_eq!(site.pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(site.pair.wait_for_standby(), ("beta", "alpha"));
     assert_eq!(load.end(&site.pair.lab, WRITERS).1, [0; 0]);
 }
 
@@ -204,8 +205,8 @@ fn commits_that_hang_are_an_outage_and_the_advice_ends_it() {
     pair.lab.set_fencing(FenceMode::Fails);
     pair.lab.power_off("beta");
 
-    pair.wait_told("alpha", &["status"], "commits wait for the standby on beta");
-    pair.wait_told("alpha", &["status"], "`crm confirm-dead beta`");
+    pair.wait_for_output("alpha", &["status"], "commits wait for the standby on beta");
+    pair.wait_for_output("alpha", &["status"], "`crm confirm-dead beta`");
     assert_eq!(alpha.run("crm", &["status", "--check"]).code, 2);
     let frozen = alpha.status().groups.into_iter().filter(|group| group.frozen.is_some());
     assert_eq!(Vec::from_iter(frozen.map(|group| group.id.to_string())), ["writers", "pg"]);
@@ -220,7 +221,7 @@ fn commits_that_hang_are_an_outage_and_the_advice_ends_it() {
 fn commits_that_wait_for_the_replay_on_the_standby_are_an_outage() {
     let pair = Pair::new(&["settings: {synchronous_commit: remote_apply}"]);
     pair.sql("beta", "SELECT pg_wal_replay_pause()");
-    pair.wait_told("alpha", &["status"], "commits wait for the standby on beta");
+    pair.wait_for_output("alpha", &["status"], "commits wait for the standby on beta");
 }
 
 #[test]
@@ -229,7 +230,7 @@ fn a_primary_that_does_not_listen_on_its_address_is_down() {
     let own = pair.lab.address("alpha", 0);
     pair.sql("alpha", &format!("ALTER SYSTEM SET listen_addresses = '{own}'"));
     pair.lab.node("alpha").crm(&["restart", "pg", "--yes", "--no-wait"]);
-    pair.wait_told("beta", &["status"], &format!("refuses connections at {WRITERS}"));
+    pair.wait_for_output("beta", &["status"], &format!("refuses connections at {WRITERS}"));
     assert_eq!(pair.lab.node("beta").run("crm", &["status", "--check"]).code, 2);
 }
 

@@ -63,7 +63,7 @@ fn settings_reach_every_node_by_a_reload_and_their_faults_are_problems() {
     wait_for_problem(&pair, "settings-differ", false);
     pair.shell("beta", "psql -Xq -c 'ALTER SYSTEM SET work_mem = 999' -c 'ALTER SYSTEM SET geqo = off'; pg_ctl reload");
     wait_for_problem(&pair, "settings-overridden", true);
-    pair.wait_told(
+    pair.wait_for_output(
         "alpha",
         &["service", "status", "pg"],
         "geqo differs: the default on alpha, off on beta",
@@ -74,7 +74,7 @@ fn settings_reach_every_node_by_a_reload_and_their_faults_are_problems() {
     pair.wait_alone("alpha");
     assert_eq!(apply(&pair, "shared_buffers: 24MB").0, 0);
     pair.boot("beta");
-    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.wait_for_standby(), ("alpha", "beta"));
     assert_eq!(show(&pair, "shared_buffers"), ["16MB", "24MB"]);
 }
 
@@ -108,7 +108,7 @@ fn one_command_restarts_in_the_order_that_the_limits_need() {
     }
 
     // The standby does not start with this value, so the primary is left alone.
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
     let primary = servers(&pair).pop();
     let wrong =
         "max_connections: 80, max_locks_per_transaction: 128, superuser_reserved_connections: 500";
@@ -119,7 +119,7 @@ fn one_command_restarts_in_the_order_that_the_limits_need() {
         "{}",
         done.stderr
     );
-    assert_eq!((pair.wait_whole(), servers(&pair).pop()), (("beta", "alpha"), primary));
+    assert_eq!((pair.wait_for_standby(), servers(&pair).pop()), (("beta", "alpha"), primary));
     let (_, missing) = load.end(&pair.lab, WRITERS);
     assert!(missing.is_empty(), "acknowledged and lost: {missing:?}");
 }
@@ -137,7 +137,7 @@ fn a_restart_goes_on_without_its_terminal() {
         let run = pair.service().ledger.and_then(|ledger| ledger.restart_run);
         run.is_some_and(|run| run.steps.is_empty())
     });
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
     assert_eq!(show(&pair, "shared_buffers"), ["20MB", "20MB"]);
 }
 
@@ -157,7 +157,7 @@ fn the_command_follows_a_restart_through_a_restart_of_its_daemon() {
 
     let said = Vec::from_iter(lines.map_while(Result::ok));
     assert!(child.wait().expect("its end").success(), "{said:#?}");
-    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
 }
 
 #[test]
@@ -182,6 +182,6 @@ fn a_failing_validate_command_keeps_every_server_running() {
 
     pair.lab.nodes.values().for_each(|node| node.script("rm /run/lock/broken"));
     wait_for_problem(&pair, "service-outdated", false);
-    pair.wait_whole();
+    pair.wait_for_standby();
     assert!(servers(&pair).iter().zip(&before).all(|(now, then)| now != then));
 }

@@ -11,13 +11,16 @@ const NODES: [&str; 3] = ["alpha", "beta", "gamma"];
 
 /// `timeout` is how long the primary keeps the connection of a standby that hangs.
 fn set_up(timeout: &str, keys: &[&str]) -> Pair {
-    let mut trio = Pair::machines(Options::new(&NODES, 1));
+    let mut trio = Pair::without_database(Options::new(&NODES, 1));
     trio.install("--data-checksums");
     trio.shell("alpha", &format!(
         "printf '%s\\n' wal_receiver_timeout={timeout} wal_level=logical >>main/postgresql.conf; pg_ctl restart -l log"
     ));
     // No test here depends on a quick verdict about a silent node.
-    trio.found(&trio.devices().replace("initdead: 5s", "deadtime: 3s, initdead: 10s"), keys);
+    trio.found(
+        &trio.protection_yaml().replace("initdead: 5s", "deadtime: 3s, initdead: 10s"),
+        keys,
+    );
     trio.lab.wait("all nodes have reported", LIMIT, |_| trio.service().copies.len() == 3);
     trio.lab.node("alpha").crm(&["service", "init", "pg", "--yes"]);
     wait_whole(&trio, "alpha");
@@ -93,7 +96,7 @@ fn r37_the_last_of_three_nodes_serves_after_an_override_and_the_others_rejoin() 
     let mut trio = set_up("5s", &[]);
     ask(&trio.lab, WRITERS, "INSERT INTO t VALUES (7)").expect("a commit");
     NODES[..2].iter().for_each(|name| trio.lab.power_off(name));
-    trio.wait_told("gamma", &["status"], "`crm confirm-dead alpha --override-quorum`");
+    trio.wait_for_output("gamma", &["status"], "`crm confirm-dead alpha --override-quorum`");
 
     let confirm = |name| {
         let words = ["confirm-dead", name, "--override-quorum", "--i-am-certain", name];

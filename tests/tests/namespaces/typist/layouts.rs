@@ -127,7 +127,7 @@ fn proxy_pair() {
 #[ignore = "takes minutes"]
 fn postgresql_pair() {
     let pair = Pair::new(&[]);
-    pair.wait_whole();
+    pair.wait_for_standby();
 
     let client = "PGCONNECT_TIMEOUT=3 psql -h $0 -U client postgres -c 'SELECT txid_current()'";
     let correct_edits = &[

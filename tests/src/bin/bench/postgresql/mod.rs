@@ -123,8 +123,11 @@ fn outages(
     is_busy: bool,
     turn: Option<&Mutex<()>>,
 ) -> ([Vec<Duration>; 3], usize) {
-    let mut pair =
-        Pair::machines(Options { beside: vec!["etcd".into()], program, ..Options::new(TWO, 1) });
+    let mut pair = Pair::without_database(Options {
+        beside: vec!["etcd".into()],
+        program,
+        ..Options::new(TWO, 1)
+    });
     let boards = IpmiBoards::start(&pair.lab, TWO);
     pair.install("--data-checksums");
     // All get the settings that `crm service init` proposes.

@@ -7,7 +7,7 @@ pub(super) const MANAGER: Manager = Manager {
     name: "crm",
     addresses: ONE_ADDRESS,
     found: |pair, boards| found(pair, &pair.configuration(&boards.fencing_yaml(), &[])),
-    wait_whole: |pair| pair.wait_whole().0,
+    wait_whole: |pair| pair.wait_for_standby().0,
     switch_to: |pair, node| drop(pair.lab.node(node).crm(&["migrate", "pg", node])),
     boot: Pair::boot,
 };

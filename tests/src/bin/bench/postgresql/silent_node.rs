@@ -35,7 +35,7 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
 /// The gap of each round, and the rows that were lost in all.
 fn outages(manager: Manager, rounds: usize) -> (Vec<Duration>, usize) {
     let options = Options { beside: vec!["etcd".into()], watchdogs: true, ..Options::new(TWO, 1) };
-    let mut pair = Pair::machines(options);
+    let mut pair = Pair::without_database(options);
     // Neither manager is given these.
     let boards = IpmiBoards::start(&pair.lab, TWO);
     pair.install("--data-checksums");
@@ -81,5 +81,5 @@ fn wait_whole(pair: &Pair) -> &'static str {
             })
         })
     });
-    pair.wait_whole().0
+    pair.wait_for_standby().0
 }
