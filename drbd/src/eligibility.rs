@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::state::{Disk, Resource, Role, Volume};
 
-/// What the cluster's committed record says about this node's copy.
+/// The state of this node's copy according to the cluster's committed record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RecordWord {
     /// No information, so only DRBD's own state counts.
@@ -22,9 +22,9 @@ pub enum RecordWord {
 pub enum Eligibility {
     /// It may.
     Yes,
-    /// It may not, and why.
+    /// The node may not become Primary. Holds the reason.
     No(String),
-    /// It is not known whether it may, and why; that counts as no.
+    /// It is unknown whether the node may become Primary, which counts as no. Holds the reason.
     Unknown(String),
 }
 
@@ -55,7 +55,7 @@ impl Eligibility {
     }
 }
 
-/// `no volume 0 is Inconsistent: ...`, as the attribute `eligible` says it.
+/// The value of the attribute `eligible`, such as `no volume 0 is Inconsistent: ...`.
 impl fmt::Display for Eligibility {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{} {}", self.word(), self.reason())
@@ -172,7 +172,7 @@ mod tests {
         let apart = resource("UpToDate", "Secondary", "StandAlone");
         assert!(eligibility(&apart, RecordWord::Silent).reason().contains("stands alone"));
         assert!(eligibility(&apart, RecordWord::Freshest).is_yes());
-        // It serves: to stop it would help nobody.
+        // A Primary already serves, so stopping it would not help.
         let serving = resource("UpToDate", "Primary", "StandAlone");
         assert!(eligibility(&serving, RecordWord::Silent).is_yes());
     }

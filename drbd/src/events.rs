@@ -34,7 +34,7 @@ pub enum Event<'a> {
 /// The kind of event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
-    /// It is part of a dump.
+    /// The line is part of a dump.
     Exists,
     /// It is new.
     Create,
@@ -79,7 +79,7 @@ pub enum Object<'a> {
 /// Reads one line.
 ///
 /// # Errors
-/// It is no line of `events2`, or it lacks the name of the thing it is about.
+/// The line is not from `events2`, or lacks the name of its object.
 pub fn read(line: &str) -> Result<Event<'_>, Unreadable> {
     let unreadable = || Unreadable::new("a line of `drbdsetup events2`", line);
     if line.len() > LONGEST_LINE {

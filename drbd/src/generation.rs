@@ -18,7 +18,7 @@ pub struct Generation {
     pub history: [u64; 2],
     /// The copy is consistent.
     pub consistent: bool,
-    /// It is, or was when last seen, the newest.
+    /// The copy is the newest, or was when it was last seen.
     pub up_to_date: bool,
     /// The node is, or was, Primary.
     pub primary: bool,
@@ -41,7 +41,7 @@ pub enum Relation {
     Older,
     /// Both were written to independently: a split brain.
     Parted,
-    /// One of them was never written.
+    /// One of the copies was never written.
     Fresh,
     /// Nothing in common.
     Unrelated,
@@ -140,7 +140,7 @@ impl fmt::Display for Relation {
     }
 }
 
-/// What a volume has between `create-md` and its first data.
+/// The generation identifier of a volume between `create-md` and the first data.
 const JUST_CREATED: u64 = 4;
 const MOST_LINES: usize = 1000;
 const MOST_PARTS: usize = 32;

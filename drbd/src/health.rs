@@ -28,7 +28,8 @@ pub enum Effect {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     pub effect: Effect,
-    /// For the operator. It contains no counters, so it stays the same while the condition lasts.
+    /// The text for the operator. It contains no counters, so it is constant while the condition
+    /// lasts.
     pub text: String,
 }
 

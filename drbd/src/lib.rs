@@ -39,7 +39,7 @@ pub use state::{DrbdState, Resource};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected {expected}, found {found:?}")]
 pub struct Unreadable {
-    /// What should have been there.
+    /// A description of the expected text.
     pub expected: &'static str,
     /// The beginning of what was there.
     pub found: String,

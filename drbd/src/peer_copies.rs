@@ -6,7 +6,7 @@ use crate::state::{Connection, Disk, Peer, Replication, Resource, Role};
 /// A peer's copy, compared with this node's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerCopy {
-    /// It is connected and up to date.
+    /// The peer is connected and up to date.
     Current,
     /// This node cannot write, so the peer may have the newest data, or even take over.
     Unknown,
@@ -21,7 +21,8 @@ pub enum PeerCopy {
 pub fn peer_copy(resource: &Resource, peer: Option<&Peer>) -> PeerCopy {
     let is_writable = is_writable(resource);
     if peer.is_some_and(Peer::is_diskless_by_design) {
-        // It has no copy. But until a node serves, its mark may be one of `crm promote --stale`.
+        // The peer has no copy. But until a node serves, the peer's mark may come from
+        // `crm promote --stale`.
         return if is_writable { PeerCopy::Current } else { PeerCopy::Unknown };
     }
 

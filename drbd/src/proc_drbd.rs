@@ -33,7 +33,7 @@ pub struct Device {
     pub connection: Connection,
     /// The replication state.
     pub replication: Replication,
-    /// This node's copy. 0.7 tells this one only.
+    /// This node's copy. DRBD 0.7 reports no other.
     pub disk: Disk,
     /// The peer's copy.
     pub peer_disk: Disk,
@@ -173,7 +173,7 @@ fn progress(device: &mut Device, line: &str) {
         let speed = after(rest, "speed:").and_then(|rest| rest.split_whitespace().next());
         resync.speed_kib = speed.and_then(|speed| number(&speed.replace(',', "")));
     }
-    // 8.4 says it behind the speed, 0.7 on a line of its own.
+    // DRBD 8.4 prints this after the speed, and 0.7 on a separate line.
     resync.stalled |= line.contains("stalled");
 }
 
@@ -181,7 +181,7 @@ fn after<'a>(line: &'a str, mark: &str) -> Option<&'a str> {
     line.split_once(mark).map(|(_, rest)| rest)
 }
 
-/// What a resync has to copy, KiB.
+/// The amount that a resync has to copy, in KiB.
 struct Amount {
     left: u64,
     total: u64,
@@ -225,7 +225,7 @@ impl ProcDrbd {
             let device = self.devices.get(minor).unwrap_or(&missing);
             resource.role = device.role.clone();
             if device.suspended {
-                // The file does not say by whom.
+                // The file does not give the reason for the suspension.
                 resource.suspended.insert("yes".to_owned());
             }
             let local = Volume {

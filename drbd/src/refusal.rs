@@ -207,7 +207,7 @@ fn by_code(code: i32) -> Kind {
     }
 }
 
-/// Without `Command '...' terminated with exit code N`, which says nothing new.
+/// Joins the lines, without `Command '...' terminated with exit code N`, which adds no information.
 fn one_line(output: &str) -> String {
     let says_nothing = |line: &&str| {
         line.is_empty()

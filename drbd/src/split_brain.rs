@@ -8,7 +8,7 @@ use std::fmt;
 use crate::generation::{Generation, Relation};
 use crate::state::{Amount, Resource, Role};
 
-/// What is known of one side.
+/// The known facts about one side.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
     /// The node.
@@ -26,7 +26,7 @@ pub struct View<'a> {
 pub enum Verdict {
     /// There is no sign of one.
     None,
-    /// It cannot be decided from here. Holds the reason and what to check.
+    /// This node cannot decide. Holds the reason and the next check to make.
     Possible(String),
     /// Both sides were written to.
     Proved(Evidence),
@@ -46,11 +46,11 @@ pub struct Evidence {
 pub struct Side {
     /// The node.
     pub node: String,
-    /// It is Primary now: it serves this data.
+    /// The node is Primary now, and serves this data.
     pub is_primary: bool,
-    /// It was Primary at some time since the sides diverged.
+    /// The node was Primary at some time since the sides diverged.
     pub was_primary: bool,
-    /// What it has written since, KiB, as far as its bitmap tells.
+    /// The KiB that the node has written since the split, according to its bitmap.
     pub written_kib: Option<u64>,
 }
 

@@ -103,7 +103,7 @@ pub struct PeerStatistics {
     pub sent_kib: Option<u64>,
     /// Received from the peer, KiB.
     pub received_kib: Option<u64>,
-    /// What the peer lacks, or this node does, KiB.
+    /// The KiB that the peer or this node lacks.
     pub out_of_sync_kib: Option<u64>,
     /// Sent to the peer and not yet answered, requests.
     pub pending: Option<u64>,
@@ -118,7 +118,7 @@ pub struct Resync {
     pub done: Option<Percent>,
     /// What is left, KiB.
     pub left_kib: Option<u64>,
-    /// What there was to do, KiB.
+    /// The total amount to synchronise, in KiB.
     pub total_kib: Option<u64>,
     /// When DRBD believes it will be done, from now.
     pub finish: Option<Duration>,
@@ -239,8 +239,8 @@ impl Peer {
 }
 
 impl PeerVolume {
-    /// As [`Peer::is_diskless_by_design`], for one volume. A peer that reports data has some, whatever
-    /// the configuration says.
+    /// Like [`Peer::is_diskless_by_design`], for one volume. A peer that reports data has a disk,
+    /// regardless of the configuration.
     #[must_use]
     pub fn is_diskless_by_design(&self) -> bool {
         self.client && !matches!(self.disk, Disk::UpToDate | Disk::Consistent)
@@ -297,7 +297,7 @@ impl Resource {
         })
     }
 
-    /// A peer that says it is Primary.
+    /// The name of a peer that is Primary.
     #[must_use]
     pub fn primary_peer(&self) -> Option<&str> {
         let primary = |peer: &Peer| peer.role == Role::Primary;
@@ -313,7 +313,7 @@ impl Resource {
         })
     }
 
-    /// What this node has written, or lacks, that its peers do not share, KiB.
+    /// The KiB in which this node and its peers differ, in either direction.
     #[must_use]
     pub fn out_of_sync_kib(&self) -> Option<u64> {
         let known = self.peer_copies().filter_map(|volume| volume.statistics.out_of_sync_kib);

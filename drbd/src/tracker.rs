@@ -10,16 +10,16 @@ use crate::clip;
 use crate::events::{self, Event, Object, Verb};
 use crate::state::{Connection, Disk, DrbdState, Replication, Resource, Role};
 
-/// What has changed in a resource.
+/// A change of a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The name of the resource.
     pub resource: String,
-    /// What.
+    /// The kind of change, with its values.
     pub what: What,
 }
 
-/// What has changed; `from` is how it was before.
+/// The kind of a change. `from` is the previous value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
     /// The resource is there.
@@ -110,7 +110,7 @@ pub enum What {
     Progress,
 }
 
-/// Why there is no picture.
+/// The reason why the state is unavailable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Lost {
     /// No full dump has come yet.
@@ -121,7 +121,7 @@ pub enum Lost {
     Misfit(String),
 }
 
-/// The state of DRBD on this node, as the events tell it.
+/// The state of DRBD on this node, according to the events.
 #[derive(Debug)]
 pub struct Tracker {
     drbd_state: DrbdState,
@@ -137,32 +137,32 @@ impl Default for Tracker {
 }
 
 impl Tracker {
-    /// Knows nothing yet.
+    /// Creates a tracker that waits for its first dump.
     #[must_use]
     pub fn new() -> Tracker {
         Tracker::default()
     }
 
-    /// The source has been started again: its dump replaces what is known. Until then there is no
-    /// picture; the last one is kept only to tell what has changed.
+    /// Call this after restarting `drbdsetup events2`. The state is unavailable until the new dump
+    /// is complete. The old state is kept only to compute the changes.
     pub fn restart(&mut self) {
         self.dump = None;
         self.lost = Some(Lost::NoDump);
     }
 
-    /// The full picture.
+    /// The complete state.
     ///
     /// # Errors
-    /// It is not known to be whole; on [`Lost::Misfit`] start the source again and call
+    /// The state may be incomplete. After [`Lost::Misfit`], restart `drbdsetup events2` and call
     /// [`Tracker::restart`].
     pub fn drbd_state(&self) -> Result<&DrbdState, &Lost> {
         self.lost.as_ref().map_or(Ok(&self.drbd_state), Err)
     }
 
-    /// Takes one line, without or with its end, and says what has changed by it.
+    /// Applies one line, with or without its newline, and returns the changes.
     ///
     /// # Errors
-    /// The line does not fit; there is no picture until the next full dump.
+    /// The line is unexpected. The state is then unavailable until the next full dump.
     pub fn line(&mut self, line: &str) -> Result<Vec<Change>, Lost> {
         if line.trim().is_empty() {
             return Ok(Vec::new());

@@ -12,7 +12,7 @@ macro_rules! vocabulary {
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum $name {
             $($(#[$what])* $variant,)*
-            /// A word that is none of these, as it was found; empty if nothing was said.
+            /// An unrecognised word, as it was printed; empty if the value was missing.
             Unknown(String),
         }
 
@@ -72,7 +72,7 @@ vocabulary! {
     Role {
         /// The device may be used here.
         Primary = "Primary",
-        /// It receives what the Primary writes.
+        /// The node receives the Primary's writes.
         Secondary = "Secondary",
         /// DRBD's own `Unknown`: a peer that is not connected.
         Unseen = "Unknown",
@@ -152,7 +152,7 @@ vocabulary! {
         Attaching = "Attaching",
         /// Being detached.
         Detaching = "Detaching",
-        /// It failed and is about to be detached.
+        /// The disk has failed and is about to be detached.
         Failed = "Failed",
         /// Attached; its state is being negotiated with the peer.
         Negotiating = "Negotiating",

@@ -1,5 +1,5 @@
-//! Growth is a finding, too: what one input takes at once, and what inputs leave behind. The fuzzer's own memory (its corpus) is not
-//! counted here; `-rss_limit_mb` bounds that.
+//! Reports excessive memory use as a finding: the peak of one input, and the memory that inputs
+//! leave allocated. The fuzzer's corpus is not counted here; `-rss_limit_mb` limits that.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::OnceLock;

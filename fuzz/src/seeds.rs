@@ -1,4 +1,5 @@
-//! Where `message` and `state` begin: what three real nodes say to one another and write while they elect, grant and are operated.
+//! Seeds for the targets `message` and `state`: the packets and state files of three real nodes
+//! during an election, grants and operators' commands.
 
 use crate::talk::Talk;
 use crm_core::data::command::Command;
@@ -11,12 +12,12 @@ use std::io;
 use std::mem::{Discriminant, discriminant, take};
 use std::path::Path;
 
-/// Longest input, as `tests/fuzz` says it to libFuzzer.
+/// The longest input, as `tests/fuzz` passes it to libFuzzer.
 const INPUT_MAX: usize = 8192;
-/// In steps of a quarter of a second: long enough for an election and what follows it.
+/// The number of quarter-second steps. This is enough for an election and the work after it.
 const STEPS: u64 = 480;
 const STEP: u64 = 250_000;
-/// Of a peer's heartbeats one is kept in this time: the others say the same.
+/// Only one heartbeat of a peer is kept in this time, because the others are alike.
 const HEARTBEATS: u64 = 4;
 
 /// Seeds of this target into this folder; of most there are none here.
@@ -39,7 +40,7 @@ pub fn write(target: &str, folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// One message as it arrives.
+/// A received message.
 struct Heard {
     step: u64,
     peer: usize,
@@ -63,7 +64,7 @@ impl Scenario {
             for (seat, node) in nodes.iter_mut().enumerate() {
                 node.wait(STEP);
                 if step == STEPS / 8 {
-                    // One of them coordinates; the others forward.
+                    // One node is the coordinator. The others forward their commands.
                     node.operator(match seat {
                         0 => Command::Standby { node: NodeId::new("beta") },
                         1 => Command::Stop { group: GroupId::new("web") },
@@ -88,7 +89,8 @@ impl Scenario {
         scenario
     }
 
-    /// What each node heard from the start, and the first of each kind alone.
+    /// Seeds with all messages that a node received from its start, and seeds with only the first
+    /// message of each kind.
     fn messages(&self) -> SortedMap<String, Vec<u8>> {
         let mut seeds = SortedMap::new();
         let mut known: HashSet<Discriminant<Message>> = HashSet::new();
@@ -98,7 +100,7 @@ impl Scenario {
             let mut beats = [None; 2];
             for (place, one) in heard.iter().enumerate() {
                 let Ok(bytes) = postcard::to_stdvec(&one.message) else { continue };
-                // In steps of 8 ms; the lowest bit says which peer.
+                // The wait is encoded in steps of 8 ms, and the lowest bit selects the peer.
                 let waited = ((one.step - last) * STEP / 8_000).min(127) as u8;
                 let first = waited << 1 | one.peer as u8;
                 if known.insert(discriminant(&one.message)) {
@@ -123,7 +125,7 @@ impl Scenario {
         seeds
     }
 
-    /// The file itself, and what stands in it under the checksum.
+    /// Seeds with the whole state file, and with the content that the checksum covers.
     fn states(&self) -> SortedMap<String, Vec<u8>> {
         let mut seeds = SortedMap::new();
         for (place, stored) in self.written.iter().enumerate() {

@@ -13,7 +13,7 @@ use crm_collections::SortedMap;
 /// Of the configuration below.
 pub const CLUSTER: &str = "fuzz";
 
-/// What a node is asked to do by one input, at most; more is growth.
+/// The most outputs that one input may cause. More outputs count as unbounded growth.
 const OUTPUTS_MAX: usize = 20_000;
 
 const CONFIG: &str = "\
@@ -47,7 +47,7 @@ pub fn endpoint(name: &str, incarnation: u128) -> Endpoint {
     Endpoint::new(keys(), ClusterId::of(CLUSTER), name, incarnation).expect("good names")
 }
 
-/// A real node, and everything that is said to it.
+/// A real node, with the means to send it inputs.
 pub struct Talk {
     own: NodeId,
     node: Node,
@@ -56,7 +56,7 @@ pub struct Talk {
     /// Number of its last packet to each peer: a peer that has not seen that is not taken for alive
     /// (H29).
     sent: SortedMap<NodeId, u64>,
-    /// What it has said to others, newest last, if somebody wants it.
+    /// The packets that the node has sent, newest last; `None` if they are not collected.
     pub said: Option<Vec<Packet>>,
     /// What it wrote last.
     pub wrote: Option<Stored>,
@@ -150,7 +150,7 @@ impl Talk {
     /// A packet of a live peer, fresh by its number.
     pub fn hears(&mut self, peer: usize, message: Message) {
         let own = self.own.clone();
-        // Whoever this node is, its peers are the other two.
+        // The peers are the other two nodes, whichever name this node has.
         let names = ["alpha", "beta", "gamma"];
         let others: Vec<&str> = names.into_iter().filter(|name| *name != own.as_str()).collect();
         let Some(name) = others.get(peer % PEERS) else { return };

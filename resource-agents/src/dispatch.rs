@@ -101,7 +101,8 @@ fn run(args: &[String], channel: &mut Channel) -> Outcome {
     outcome
 }
 
-/// The agent's name and what follows it: the program's own name may be the agent's.
+/// Splits off the agent's name from the remaining arguments. The program's name may be the agent's
+/// name.
 fn split(args: &[String]) -> Result<(String, &[String]), Failure> {
     let own = args
         .first()

@@ -14,7 +14,7 @@ pub fn settings_faults(name: &str, check: &SettingsCheck<'_>) -> Vec<SettingsFau
 
 /// Why the built-in agent `name` would refuse these parameters on every machine.
 ///
-/// What the meta-data show already, such as a wrong type, is left to the caller.
+/// The caller checks for the faults that the meta-data show, such as a wrong type.
 pub fn parameter_fault(name: &str, written: &SortedMap<String, String>) -> Option<String> {
     let agent = agents::find(name)?;
     let meta = (agent.meta_data)();

@@ -1,4 +1,4 @@
-//! One alert, and which recipients get it.
+//! An alert, and the choice of its recipients.
 
 use crm_api::{Gravity, Interruption};
 use crm_config::{AlertKind, AlertSpec};
@@ -89,7 +89,7 @@ impl Alert {
         Alert { cluster: cluster.to_owned(), node, ..alert }
     }
 
-    /// Its own kind, or in a resolution the kind that it resolves.
+    /// The kind of the alert. For a resolution, the kind of the alert that is resolved.
     pub(crate) fn topic(&self) -> AlertKind {
         match self.state {
             State::Resolved { kind, .. } => kind,

@@ -29,7 +29,8 @@ const NODE_ABSENT: [&str; 7] = [
     "node-not-voting",
 ];
 
-/// The `details` of a problem that say what it is about. The others describe it, and may change.
+/// The `details` that identify a problem. The other details only describe the problem, and may
+/// change.
 const NAMES: [&str; 11] = [
     "recipient",
     "node",

@@ -16,7 +16,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 /// Why a delivery failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undelivered {
-    /// It contains no secret, so it may be logged.
+    /// The reason contains no secret, so it may be logged.
     pub reason: String,
     /// The last lines that a command printed. They may repeat its token, so they are never logged.
     pub output: String,

@@ -82,7 +82,8 @@ fn noted_results(
     Ok(results)
 }
 
-/// A command's output may hold its token, so it stays on its node, for root alone.
+/// The file for a command's output. The output may contain a token, so it stays on this node and
+/// only root can read it.
 pub(crate) fn output_file(control: &Path, recipient: usize) -> PathBuf {
     control.with_file_name(format!("alert-test-{}", recipient + 1))
 }

@@ -39,13 +39,14 @@ pub(crate) struct Marks {
 /// Numbers are those of the history. The higher one counts, in whatever order the marks arrive.
 #[derive(Debug, Default)]
 struct Condition {
-    /// In a split, each side may send its own alert. Each of them needs a resolution.
+    /// During a network partition, each side may send an alert. Every such alert needs a
+    /// resolution.
     began: SortedMap<Labels, Open>,
     /// `None` stands for all alerts.
     ended: SortedMap<Option<Labels>, u64>,
 }
 
-/// What a recipient tells alerts apart by.
+/// The labels by which a recipient distinguishes alerts.
 type Labels = String;
 
 fn labels(alert: &Alert) -> Labels {
@@ -67,7 +68,7 @@ impl Open {
     }
 }
 
-/// One of the stored forms.
+/// A mark in one of the forms in which marks are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark<'a> {
     Notice(&'a str),

@@ -29,13 +29,13 @@ pub(crate) struct Notices {
 pub(crate) struct Notice {
     pub(crate) alert: Alert,
     pub(crate) number: u64,
-    /// It says nothing new, so it is marked and not sent.
+    /// The notice repeats an earlier one, so it is marked but not sent.
     pub(crate) is_repetition: bool,
 }
 
 #[derive(Debug, Default)]
 struct Failing {
-    /// It failed wherever it could run, and the cluster tries again.
+    /// The group has failed on every node that could run it, and the cluster is retrying.
     retried: bool,
     running_since: Option<u64>,
 }

@@ -38,7 +38,7 @@ struct Recipient {
 }
 
 enum Job {
-    /// With its file in the spool.
+    /// An alert to deliver, and its file in the spool.
     Deliver(Alert, Option<PathBuf>),
     /// Both results are noted. With the file for a command's output.
     Test(Alert, PathBuf),

@@ -18,7 +18,7 @@ const HOOK_PAUSE_MAX: u64 = 30 * SECOND;
 const OTHER_PAUSE_MAX: u64 = 3600 * SECOND;
 const GIVEN_UP_AFTER: u64 = 86_400 * SECOND;
 
-/// What this node is to do with an undelivered alert.
+/// This node's task for an undelivered alert.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Task {
     /// With the index of the recipient.

@@ -150,7 +150,7 @@ impl Service {
         }
         let alert =
             Alert::test(&snapshot.status.cluster, snapshot.status.node.clone(), snapshot.now);
-        // One key for all nodes, so that a pager opens one incident.
+        // All nodes use the same key, so that a pager opens only one incident.
         let alert = Alert { key: format!("test/{}", requested / 1_000_000), ..alert };
         for (index, queue) in self.queues.iter().enumerate() {
             queue.test(&alert, delivery_test::output_file(&self.control, index));

@@ -62,7 +62,7 @@ pub(crate) fn arguments(alert: &Alert) -> [String; 4] {
         AlertKind::Moved | AlertKind::Repaired => "MASTER",
         AlertKind::NoOtherNode | AlertKind::Risk => "BACKUP",
         AlertKind::Fenced | AlertKind::Failed | AlertKind::QuorumLost | AlertKind::Down => "FAULT",
-        // None of keepalived's states, so that a script does not act on it.
+        // Use a word that is not a keepalived state, so that scripts ignore the test.
         AlertKind::Test => "TEST",
     };
     let name = alert.group.as_ref().map_or(alert.cluster.as_str(), |group| group.as_str());

@@ -1,4 +1,5 @@
-//! What the history adds to the status: who asked for a state, what agents on any node report, and what failed lately.
+//! Facts from the history that complete the status: who requested a state, the reports of agents on
+//! any node, and recent failures.
 
 use crate::{Availability, Interruption, OutageLog, StampedEvent};
 use crm_collections::{SortedMap, SortedSet};
@@ -49,7 +50,7 @@ pub struct UndeliveredAlert {
     pub id: String,
     pub recipient: String,
     pub reason: String,
-    /// Its content, which only the alert service reads.
+    /// The alert's content, which only the alert service reads.
     pub alert: String,
     /// Where and when the first attempt failed; see [`StampedEvent::number`].
     pub node: NodeId,
@@ -87,7 +88,7 @@ pub struct Order {
     pub at: Duration,
 }
 
-/// What an agent said about its resource.
+/// An agent's report about its resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remark {
     pub group: GroupId,

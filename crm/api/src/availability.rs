@@ -175,7 +175,7 @@ mod tests {
     fn each_period_has_its_own_outages_and_says_whether_the_history_covers_it() {
         let mut downtime = Downtime { known_since: Some(DAY), ..Downtime::default() };
         downtime.add(outage(DAY * 2, 100));
-        // Half of it lies in the last day.
+        // Half of this outage falls within the last day.
         downtime.add(outage(DAY * 10 - Duration::from_secs(864), 1728));
         let found = downtime.availability(None, DAY * 11).unwrap();
         assert_eq!((found.day.percent(), found.day.outages), (Some(99.0), 1));

@@ -88,13 +88,13 @@ pub struct RotationReport {
     pub waits_for: Vec<NodeId>,
 }
 
-/// What the fencing devices of the other nodes answered to this one.
+/// The results of this node's checks of the other nodes' fencing devices.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DevicesReport {
     pub devices: Vec<DeviceCheck>,
 }
 
-/// One device, as this node can use it.
+/// The state of one fencing device, as checked from this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceCheck {
     /// Which node it powers off.
@@ -119,7 +119,7 @@ pub struct DeviceCheck {
     /// A power-off of it was measured.
     #[serde(default)]
     pub tried: bool,
-    /// Its position under an `all:`, from 1.
+    /// The device's position under an `all:`, from 1.
     #[serde(default)]
     pub part: Option<u32>,
 }
@@ -180,11 +180,11 @@ pub struct WitnessReport {
     pub clusters: Vec<WitnessCluster>,
 }
 
-/// One cluster of a witness.
+/// A cluster that a witness votes in.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WitnessCluster {
     pub cluster: String,
-    /// What is wrong with its files or its disk, and what to do.
+    /// A fault of the witness's files or disk, with advice.
     pub problem: Option<String>,
     /// The file in which this witness stores its votes.
     pub state_file: String,

@@ -38,7 +38,7 @@ impl From<&Outcome> for Exit {
     }
 }
 
-/// What can go wrong between a client and the daemon.
+/// An error between a client and the daemon.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ApiError {

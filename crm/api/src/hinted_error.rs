@@ -1,4 +1,4 @@
-//! An error for people: what is wrong, and what to do about it.
+//! An error message for an operator: the cause, and advice.
 
 use std::fmt;
 
@@ -7,9 +7,9 @@ const HINT: &str = "\nhint: ";
 /// The caller decides how the two parts are shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hinted {
-    /// What was expected, and what was found.
+    /// The cause of the error: the expected and the actual value.
     pub reason: String,
-    /// What to do; may be empty.
+    /// Advice for the operator; may be empty.
     pub hint: String,
 }
 

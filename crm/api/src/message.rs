@@ -26,7 +26,7 @@ pub enum Request {
     Status,
     /// A change; for root and `operators:` only.
     Command(Box<Command>),
-    /// What would happen. Nothing is changed.
+    /// Predict the effects of a scenario, without changing anything.
     Preview(Box<Scenario>),
     /// That node makes readiness checks now.
     Precheck { node: NodeId, precheck: Box<Precheck> },
@@ -34,14 +34,15 @@ pub enum Request {
     Revisions,
     /// The text of a revision, with its secrets.
     RevisionText { number: u32 },
-    /// Events after number `since` (all that are kept if none), then, with `follow`, those to come.
+    /// The events after number `since`, or all stored events if there is no `since`. With `follow`,
+    /// new events follow.
     Events { since: Option<u64>, follow: bool },
     /// The history of all nodes after the number `since`, oldest first.
     /// With `follow`, new events follow.
     History { since: Option<u64>, follow: bool },
     /// Since when groups are not served.
     DownSince,
-    /// What the history adds to the status.
+    /// The facts from the history that complete the status.
     Background,
     /// `crm alerts` notes in the history which alert it sent, or failed to send.
     Alerted { text: String, failed: bool },
@@ -59,7 +60,7 @@ pub enum Request {
     AlertServiceRuns,
     /// Sockets, counters and refused packets of this node.
     Links,
-    /// What the fencing devices of the other nodes answered to this node.
+    /// Report this node's checks of the other nodes' fencing devices.
     Devices,
     /// Ask the devices of a node now; with `on`, switch it on.
     FenceDrill { node: NodeId, on: bool },
@@ -78,7 +79,7 @@ pub enum Request {
     VolumeStep { node: NodeId, report: u64, offset: usize, order: String },
     /// Which daemon this is.
     Version,
-    /// What a witness serves; only a witness answers it.
+    /// List the clusters that a witness serves. Only a witness answers this request.
     Witness,
     /// End the daemon and leave everything running (package upgrade).
     Keep,
@@ -304,9 +305,9 @@ impl StampedEvent {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     pub kind: Refusal,
-    /// What was expected, what was found.
+    /// The cause of the error: the expected and the actual value.
     pub reason: String,
-    /// What to do next; may be empty.
+    /// Advice for the operator; may be empty.
     pub hint: String,
 }
 
@@ -343,7 +344,7 @@ pub struct ReplyLine {
     pub reply: Reply,
 }
 
-/// One line with its newline.
+/// Encodes a message as one line, including the newline.
 ///
 /// # Errors
 /// [`ApiError::Protocol`] if it cannot be written as JSON.
@@ -354,7 +355,7 @@ pub fn encode<T: Serialize>(line: &T) -> Result<Vec<u8>, ApiError> {
     Ok(bytes)
 }
 
-/// The part of a line that says what version it is.
+/// The version field of a line, without the other fields.
 #[derive(Deserialize)]
 struct VersionOnly {
     v: u32,

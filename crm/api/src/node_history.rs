@@ -1,4 +1,4 @@
-//! What the history says about one node: why it was fenced, and what it reported about itself.
+//! The history of one node: why the node was fenced, and its own reports.
 
 use crm_collections::SortedMap;
 use crm_core::data::status::event::{EventData, FenceCause, LinkFault, SilenceFinding};
@@ -21,9 +21,9 @@ pub struct NodeHistory {
     pub stalled: Option<Duration>,
     /// The faults of its own interfaces, by link.
     pub link_faults: SortedMap<u8, LinkFault>,
-    /// What it has found out about the nodes that are silent to it.
+    /// The node's findings about the peers from which it receives no heartbeats.
     pub silent_nodes: SortedMap<NodeId, SilenceFinding>,
-    /// Its machine has answered ping during its latest silence.
+    /// The node's machine answered pings during the latest loss of its heartbeats.
     pub answered_ping: bool,
     /// The resource of each group that has failed there and was not restarted.
     pub failed_resources: SortedMap<GroupId, ResourceId>,
@@ -42,7 +42,7 @@ pub struct Restart {
     pub at: Duration,
     /// When the instance before it had started.
     pub previous_start: Duration,
-    /// What that one reported last.
+    /// The last report of the previous daemon instance.
     pub report: Option<String>,
     /// The new instance found groups running, so the machine has not rebooted.
     #[serde(default)]
@@ -50,7 +50,7 @@ pub struct Restart {
 }
 
 impl NodeHistory {
-    /// What the node reported last that would explain its silence.
+    /// The node's last report that could explain why its heartbeats stopped.
     #[must_use]
     pub fn last_words(&self) -> Option<String> {
         let faults: Vec<_> = self.link_faults.values().collect();

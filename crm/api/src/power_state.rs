@@ -22,7 +22,7 @@ pub(crate) fn correct(
         // Without the time of its fencing, any reading may be from before that.
         let is_undated = fenced.is_none() && node.state == NodeState::Dead;
         let own = || devices.iter().filter(|device| device.node == node.id);
-        // Of several levels it is not known which one has acted.
+        // With several fencing levels, it is unknown which level has acted.
         let is_one_level = own().map(|it| it.level).min() == own().map(|it| it.level).max();
         for device in devices.iter_mut().filter(|it| it.node == node.id && it.on == Some(true)) {
             if is_undated || secs.is_some_and(|secs| device.proved_secs >= Some(secs)) {

@@ -15,7 +15,7 @@ pub fn bytes(count: u64) -> String {
     }
 }
 
-/// What the primary reports of this node.
+/// The primary's report about its stream to this node.
 #[must_use]
 pub fn stream<'a>(service: &'a ManagedStatus, node: &NodeId) -> Option<&'a Stream> {
     service.copies.get(&service.ledger.as_ref()?.primary)?.standbys.get(node)
@@ -114,7 +114,7 @@ fn older_than_standby(
     (what, choices)
 }
 
-/// What the server on this node does, in one clause.
+/// Describes the state of this node's server in one clause.
 #[must_use]
 pub fn state(service: &ManagedStatus, node: &NodeId) -> String {
     let Some(copy) = service.copies.get(node) else { return "the node has not reported".into() };

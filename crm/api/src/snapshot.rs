@@ -11,13 +11,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub status: Status,
-    /// What the fencing devices answered to that node. Empty where the daemon is too old to be asked.
+    /// That node's checks of the fencing devices. Empty if the daemon is too old to report them.
     pub devices: Vec<DeviceCheck>,
-    /// Likewise.
+    /// Empty if the daemon is too old.
     pub down_since: DownSince,
-    /// Likewise.
+    /// Empty if the daemon is too old.
     pub background: Annotations,
-    /// When it was asked.
+    /// The time of the query.
     pub now: Duration,
 }
 

@@ -1,5 +1,5 @@
-//! How much "ready" means for a standby: what its checks have verified, what they have not, and when
-//! the group last ran there.
+//! The evidence for a standby's readiness: the verified and the unverified checks, and the time
+//! when the group last ran on that node.
 
 use crate::formatting::lasting;
 use crate::{Annotations, Snapshot};

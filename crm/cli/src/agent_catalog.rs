@@ -203,7 +203,7 @@ fn agents_directory() -> PathBuf {
     std::env::var_os("CRM_AGENTS_DIR").map_or_else(|| AGENTS_DIR.into(), PathBuf::from)
 }
 
-/// Where OCF's agents are, as the daemon is told it.
+/// The root directory of the OCF agents, from the same variable that the daemon reads.
 pub(crate) fn ocf_root() -> String {
     std::env::var("OCF_ROOT").unwrap_or_else(|_| OCF_ROOT.to_owned())
 }

@@ -93,7 +93,8 @@ impl Session {
         }
     }
 
-    /// What would happen. The failure is [`Exit::Refused`] if the command itself would be refused.
+    /// Predicts the effects of a scenario. The failure is [`Exit::Refused`] if the command itself
+    /// would be refused.
     pub(crate) fn preview(&mut self, scenario: Scenario) -> Result<Preview, Failure> {
         let unavailable = |exit: Exit, reason: &str| {
             Failure::new(exit, format!("no preview can be made: {reason}"), "nothing was changed")

@@ -7,9 +7,9 @@ use crm_core::types::id::GroupId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupState {
-    /// It is served, and is not about to stop.
+    /// The group is served, and is not about to stop.
     Running,
-    /// Its owner has not reported yet, or is silent so that its last report may be outdated.
+    /// The owner has not reported yet, or is unreachable, so that the last report may be outdated.
     Unknown,
     Frozen,
     Ending,
@@ -70,7 +70,7 @@ pub(crate) fn find_group<'a>(status: &'a Status, group: &GroupId) -> Option<&'a 
     status.groups.iter().find(|found| found.id == *group)
 }
 
-/// A phase as people say it.
+/// The name of a phase in messages.
 pub(crate) fn phase(phase: GroupPhase) -> &'static str {
     match phase {
         GroupPhase::Unknown => "unknown",

@@ -1,5 +1,5 @@
-//! `crm`, and by its other names `crmd` and the built-in agents: one program, told apart by the
-//! name it is called by.
+//! One executable for `crm`, `crmd` and the built-in agents. The name under which it is called
+//! selects the program.
 
 use std::process::ExitCode;
 

@@ -35,7 +35,7 @@ pub(crate) fn fetch_all<T: DeserializeOwned + Send>(
     })
 }
 
-/// Tells one collection from all others.
+/// A random number that identifies one collection.
 pub(crate) fn new_number() -> u64 {
     std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ())
 }

@@ -1,4 +1,4 @@
-//! Commands of Heartbeat, Pacemaker and their tools: a user who types one is shown ours.
+//! Commands of Heartbeat, Pacemaker and their tools, each with the crm command to suggest instead.
 
 /// Each command of another tool, and our equivalent. The longest match wins.
 const WORDS: &[(&str, &str)] = &[

@@ -1,4 +1,4 @@
-//! What the commands print, and how they fail.
+//! The output of the commands, and their failures.
 //!
 //! A reader that goes away (`crm status | head`) ends the program quietly. Failures are one
 //! message in lower case and, after it, one hint.
@@ -16,7 +16,7 @@ pub(crate) struct Output {
     to_error: bool,
 }
 
-/// What a colour stands for. The text must be understandable without it.
+/// The meaning of a colour. The text must be understandable without the colour.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Tone {
     Good,

@@ -1,4 +1,4 @@
-//! What `crm check` and `crm apply` ask the machine on which they run about its agents.
+//! The queries that `crm check` and `crm apply` make about the agents of the local machine.
 
 use crate::sbd::{Sbd, SbdTimes};
 use crm_collections::SortedMap;
@@ -10,15 +10,15 @@ pub(crate) const OBSERVE: &str = "observe";
 /// The agent that implements `after_start` and `before_stop` of a group.
 pub(crate) const HOOK: &str = "hook";
 
-/// What this machine knows about an agent.
+/// The result of looking up an agent on this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {
     /// Nothing: a workstation without agents, or a class that has no meta-data.
     CannotTell,
     Absent,
-    /// It is installed, but printed no meta-data.
+    /// The agent is installed, but printed no meta-data.
     Silent,
-    /// It printed meta-data that cannot be used, for this reason.
+    /// The agent printed unusable meta-data. Holds the reason.
     Invalid(String),
     Described(MetaData),
 }
@@ -30,7 +30,7 @@ pub struct Objection {
     pub refuses: bool,
     /// What was found.
     pub what: String,
-    /// What to do or to write instead.
+    /// The recommended alternative.
     pub instead: String,
 }
 
@@ -40,12 +40,12 @@ pub enum FenceAgent {
     /// This machine cannot tell.
     #[default]
     Untold,
-    /// It is not installed here.
+    /// The agent is not installed on this machine.
     Absent,
     /// From its meta-data.
     Told {
         parameters: Vec<FenceParameter>,
-        /// Its actions: `on`, `off`, `status`, …
+        /// The agent's actions: `on`, `off`, `status`, …
         actions: Vec<String>,
     },
 }
@@ -82,7 +82,7 @@ pub trait AgentCatalog {
     fn parameter_fault(&self, _: &AgentRef, _: &SortedMap<String, String>) -> Option<String> {
         None
     }
-    /// What the agent of a managed service refuses in its `settings` and `hba`.
+    /// The faults that the agent of a managed service finds in `settings` and `hba`.
     fn settings_faults(&self, _: &AgentRef, _: &SettingsCheck<'_>) -> Vec<SettingsFault> {
         Vec::new()
     }

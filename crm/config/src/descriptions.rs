@@ -20,8 +20,8 @@ pub(crate) struct Description {
     pub(crate) meta: MetaData,
     /// `meta` lists every parameter of the agent.
     pub(crate) is_complete: bool,
-    /// It means the same as what is assumed without meta-data, so it is not committed. That keeps the cluster state readable
-    /// for earlier releases.
+    /// The description equals the one that is assumed without meta-data, so it is not committed.
+    /// Earlier releases can then still read the cluster state.
     is_assumed: bool,
 }
 

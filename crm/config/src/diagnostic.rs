@@ -28,11 +28,11 @@ pub enum Severity {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Diagnostic {
     pub severity: Severity,
-    /// What is wrong, in one line.
+    /// The fault, in one line.
     pub message: String,
     /// Printed beside the caret: what was expected and found.
     pub label: String,
-    /// What to do about it.
+    /// Advice on how to fix the fault.
     pub help: Option<String>,
     /// Line in the file, from 1.
     pub line: usize,
@@ -70,7 +70,7 @@ impl Diagnostic {
         self
     }
 
-    /// What `crm status` reports of it while the configuration is in force.
+    /// The risk that `crm status` reports for this diagnostic while the configuration is in force.
     pub(crate) fn as_risk(&self) -> Option<ConfigRisk> {
         self.risk.is_some().then(|| ConfigRisk {
             line: u32::try_from(self.line).unwrap_or(u32::MAX),

@@ -35,7 +35,7 @@ impl fmt::Display for Change {
     }
 }
 
-/// What differs between two configurations; empty if they mean the same.
+/// Lists the differences between two configurations; empty if both have the same meaning.
 #[must_use]
 pub fn describe_change(old: &Cluster, new: &Cluster) -> Vec<Change> {
     let mut preview = Preview::default();

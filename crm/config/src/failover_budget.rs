@@ -121,7 +121,7 @@ fn voters(cluster: &Cluster) -> usize {
     cluster.nodes.iter().filter(|node| node.voter).count() + usize::from(cluster.has_witness())
 }
 
-/// What protects `group` when it runs on `node` and that node becomes unreachable.
+/// The protection of `group` if it runs on `node` and that node becomes unreachable.
 pub(crate) fn protection_on(cluster: &Cluster, group: &Group, node: &NodeId) -> Protection {
     if cluster.has_device(node) {
         return Protection::Device;

@@ -7,7 +7,7 @@ use crate::positions::Places;
 use crm_core::model::{Cluster, FenceDevice, Fencing};
 use crm_core::types::time::Span;
 
-/// For starting the agent and confirming its result.
+/// The time allowed for starting the agent and confirming the result.
 const MARGIN: Span = Span::secs(5);
 /// A longer wait is taken to be this long, so that sums cannot overflow.
 const LONGEST: Span = Span::secs(86_400);
@@ -19,7 +19,7 @@ pub(crate) struct Wait {
     pub(crate) length: Span,
 }
 
-/// The waits of one device: those that its parameters set, and the agent's own long defaults.
+/// The waits of a fencing device: the waits that its parameters set, and the agent's long defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AgentWaits {
     /// The agent sleeps for these in every power-off.

@@ -15,14 +15,14 @@ pub enum FenceClass {
     /// Only a power-off that the agent carried out and completed. Its `status` and its "Already
     /// OFF" prove nothing.
     CompletedOrder,
-    /// Its `status` reads the machine's power.
+    /// The agent's `status` reads the machine's power state.
     ReadsPower,
 }
 
-/// What an agent talks to.
+/// The kind of device that a fence agent controls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeviceKind {
-    /// The management controller inside the machine. It has no power of its own.
+    /// The management controller inside the machine, which shares the machine's power supply.
     Bmc,
     /// The management module of a blade enclosure.
     Chassis,

@@ -12,7 +12,7 @@ pub const STANDALONE: &str = "ocf_standalone";
 pub enum Support {
     Works,
     Unknown,
-    /// It does not work; with what to use instead.
+    /// The agent does not work. Holds the replacement.
     Replaced(&'static str),
 }
 

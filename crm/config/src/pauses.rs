@@ -10,7 +10,7 @@ use std::fmt;
 const AZURE: &str = "fence_azure_arm";
 const ON_HARDWARE: Span = Span::secs(3);
 
-/// The default of `tolerated_pause`. A file with times of its own keeps them.
+/// The default of `tolerated_pause`. A file that sets its own times keeps those times.
 pub(crate) fn default_pause(cluster: &Cluster) -> Span {
     let has_own_times = cluster.timing.deadtime != Timing::default().deadtime
         || matches!(cluster.fencing, Fencing::Devices { fixed: true, .. });
@@ -36,13 +36,13 @@ pub struct PauseLimit {
     pub then: AfterPause,
 }
 
-/// What a longer pause leads to.
+/// The consequence of a longer pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AfterPause {
     PowerOff,
-    /// Its lease ends before it is renewed, so it stops its groups (R13).
+    /// The node's lease expires before the renewal, so the node stops its groups (R13).
     WatchdogStopsGroups,
-    /// Its watchdog expires, unless that is paused too.
+    /// The node's watchdog expires, unless the watchdog is paused too.
     WatchdogResets,
     UnfencedTakeover,
 }
@@ -90,8 +90,8 @@ fn lease_reserve(timing: &Timing) -> Span {
 }
 
 impl PauseLimit {
-    /// A warning if the node is virtual, and an ordinary pause of its platform would harm it.
-    /// `is_virtual` counts where its fencing devices do not tell.
+    /// Warns if the node is virtual and an ordinary pause of its platform would harm it.
+    /// `is_virtual` is used if the fencing devices do not show whether the node is virtual.
     #[must_use]
     pub fn warning(&self, cluster: &Cluster, is_virtual: bool) -> Option<String> {
         let devices = cluster.fencing.devices_of(&self.node);

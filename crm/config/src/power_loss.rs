@@ -16,7 +16,7 @@ pub fn loses_power_with(cluster: &Cluster, node: &NodeId) -> Option<DeviceKind> 
     let usable = |level: &&[FenceDevice]| {
         level.iter().all(|device| FenceTraits::of(device).class != FenceClass::ProvesNothing)
     };
-    // A level needs all of its devices, so one that is without power fails it.
+    // A level needs all of its devices, so a single device without power makes the level fail.
     let dark = |level: &[FenceDevice]| {
         let mut kinds = level.iter().map(|device| FenceTraits::of(device).kind);
         kinds.find(|kind| matches!(kind, DeviceKind::Bmc | DeviceKind::Hypervisor))
@@ -26,7 +26,8 @@ pub fn loses_power_with(cluster: &Cluster, node: &NodeId) -> Option<DeviceKind> 
     kinds?.first().copied()
 }
 
-/// What `crm check` and `crm verify` say below the failover budget: the losses of power that it does not cover, and the remedies.
+/// The notes that `crm check` and `crm verify` print below the failover budget: the power losses
+/// that the budget does not cover, and the remedies.
 #[must_use]
 pub fn uncovered_power_loss(cluster: &Cluster) -> Vec<String> {
     let nodes = |kind| {

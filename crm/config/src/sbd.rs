@@ -8,7 +8,7 @@ use crm_core::types::time::Span;
 /// For reading the disks before and after the message.
 const MARGIN: Span = Span::secs(2);
 
-/// What the `sbd` program must be told to reach one node.
+/// The settings that the `sbd` program needs to reach one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sbd<'a> {
     pub program: &'a str,

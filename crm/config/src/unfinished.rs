@@ -1,4 +1,4 @@
-//! Finds the marks with which `crm import` points at what its input did not say.
+//! Finds the placeholders that `crm import` leaves for values that its input did not contain.
 
 use crate::diagnostic::Findings;
 

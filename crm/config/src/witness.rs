@@ -10,7 +10,8 @@ use crm_core::model::Timing;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-/// Most clusters of one witness: each has a voter, a thread for its disk, and its own keys.
+/// The most clusters that one witness serves. Each cluster needs a voter, a thread for the disk,
+/// and separate keys.
 pub const CLUSTERS_MAX: usize = 256;
 /// Most addresses to listen on.
 const LISTEN_MAX: usize = 8;
@@ -29,7 +30,7 @@ pub struct WitnessConfig {
 /// One cluster that a witness votes in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WitnessedCluster {
-    /// As `cluster:` in its cluster.yaml says.
+    /// The value of `cluster:` in that cluster's `cluster.yaml`.
     pub name: String,
     /// Its key file; `None`: NAME.authkeys in the directory of the configuration.
     pub authkeys: Option<PathBuf>,

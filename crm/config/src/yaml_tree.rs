@@ -40,7 +40,7 @@ impl Tree {
         }
     }
 
-    /// What was found, in words for an error.
+    /// Describes this value for an error message.
     pub(crate) fn found(&self) -> String {
         match &self.value {
             Value::Empty => "nothing".to_owned(),

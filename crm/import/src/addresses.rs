@@ -141,7 +141,8 @@ fn of_host<'h>(hosts: &'h [Host], name: &str) -> impl Iterator<Item = &'h Host> 
     hosts.iter().filter(move |host| host.name == short)
 }
 
-/// One address for each node by its name, if all have one that is not a link already.
+/// Finds an address for each node by the node's name. Every node must have an address that is not
+/// yet a link.
 fn by_hosts(
     names: &[String],
     hosts: &[Host],

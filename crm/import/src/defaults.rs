@@ -1,4 +1,4 @@
-//! Reports what the other tool did without being told to, and crm does differently.
+//! Reports the other tool's defaults where crm behaves differently.
 
 use crate::draft::{Device, Draft, Group};
 use crate::finding::Origin;
@@ -19,7 +19,7 @@ fn a_group_lacks(draft: &Draft, key: &str) -> bool {
     draft.groups.iter().any(lacks)
 }
 
-/// What `vip` does, and the agents that it replaces did not.
+/// The default behaviour in which `vip` differs from the agents that it replaces.
 fn of_addresses(draft: &Draft) -> [Difference; 2] {
     let has_vip =
         draft.groups.iter().flat_map(|group| &group.resources).any(|it| it.agent == "vip");

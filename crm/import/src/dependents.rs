@@ -27,7 +27,8 @@ fn levels(devices: &mut [Device]) {
     }
 }
 
-/// Each resource depends on those before it, and the group on the settings that say where it may run.
+/// A resource depends on the resources before it. The group depends on the settings that restrict
+/// its placement.
 fn inside(group: &mut Group) {
     if group.gone.is_some() {
         return;

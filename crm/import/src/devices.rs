@@ -98,7 +98,8 @@ pub(crate) fn device(
     Device { node: node.to_owned(), params: all, secret, level, at: at.clone(), notes, gone: None }
 }
 
-/// Gives each device that has a password a file of its own. The outlets of one device share it.
+/// Assigns a separate password file to each device that has a password. The outlets of one device
+/// share a file.
 pub(crate) fn name_password_files(devices: &mut [Device]) {
     let mut names = Names::default();
     let mut files: HashMap<(Origin, String), String> = HashMap::new();

@@ -56,7 +56,7 @@ pub(crate) struct Setting {
 pub(crate) struct Device {
     pub(crate) node: String,
     pub(crate) params: Vec<(String, Value)>,
-    /// It needs a password file.
+    /// The device needs a password file.
     pub(crate) secret: bool,
     /// Devices of one node with the same number must all succeed. If one of them is left out, all are.
     pub(crate) level: Option<usize>,
@@ -90,9 +90,11 @@ pub(crate) struct Group {
     pub(crate) name: String,
     pub(crate) settings: Vec<Setting>,
     pub(crate) resources: Vec<Resource>,
-    /// It runs with all its resources or not at all. Otherwise those before a missing one stay.
+    /// The group is left out if any resource is missing. If false, the resources before the missing
+    /// one stay.
     pub(crate) indivisible: bool,
-    /// Groups, services and checks without which it is left out, besides those that its settings name.
+    /// The group is left out without these groups, services and checks, or without those that the
+    /// settings name.
     pub(crate) depends_on: Vec<String>,
     pub(crate) at: Origin,
     pub(crate) notes: Vec<Finding>,

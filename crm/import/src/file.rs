@@ -13,7 +13,7 @@ pub struct File {
 /// Why the import failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImportError {
-    /// With file and line, if one is to blame.
+    /// The cause, with file and line if the error has a position.
     pub reason: String,
     /// What to do.
     pub hint: String,

@@ -4,7 +4,7 @@ use crm_config::TO_FILL_IN;
 use std::fmt;
 use std::sync::Arc;
 
-/// What became of a line.
+/// The result of importing a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
     /// It is not in the new configuration, or only as a comment.
@@ -17,9 +17,10 @@ pub enum Kind {
     ToFillIn,
     /// The files are silent, and crm's default differs from the other tool's.
     OtherDefault,
-    /// It has no counterpart, and its absence changes nothing about what runs where and when: a log setting, for example.
+    /// The line has no counterpart, and does not affect where or when anything runs. A log setting
+    /// is an example.
     NotNeeded,
-    /// It was carried over with the same meaning, and the remark says how.
+    /// The line was imported with the same meaning, and the remark explains how.
     Note,
 }
 

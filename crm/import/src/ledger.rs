@@ -56,7 +56,7 @@ impl Token {
         &self.0.at
     }
 
-    /// Its position, without marking the token.
+    /// Returns the token's position, without marking the token.
     pub(crate) fn at(&self) -> &Origin {
         &self.0.at
     }

@@ -10,7 +10,7 @@ pub struct Summary {
     pub changed: usize,
     pub guesses: usize,
     pub to_fill_in: usize,
-    /// These do not count against completeness.
+    /// Differing defaults do not make an import incomplete.
     pub other_defaults: usize,
 }
 
@@ -27,7 +27,8 @@ impl Summary {
         }
     }
 
-    /// Nothing that the files say was lost or has changed its meaning. What they do not say may still be missing.
+    /// Whether every setting of the files was imported with the same meaning. Values that the files
+    /// do not contain may still be missing.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.not_carried_over + self.changed == 0

@@ -1,4 +1,4 @@
-//! The configuration's own reader checks the result: what it refuses becomes a comment with its
+//! Checks the result with the configuration's reader. A refused part becomes a comment with the
 //! reason.
 
 use crate::draft::Draft;

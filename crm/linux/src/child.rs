@@ -45,7 +45,8 @@ impl Finished {
         self.code == Some(0)
     }
 
-    /// One line: how it ended, and its output. Of a long one only the first error, if there is one.
+    /// Summarises the exit and the output in one line. A long output is reduced to its first error,
+    /// if there is any.
     pub fn summary(&self) -> String {
         let how = match (self.timed_out, self.code) {
             (true, _) => "did not end in time".to_owned(),

@@ -1,7 +1,7 @@
 //! Finds the line of a program's output that explains its failure. That is usually the first error;
 //! the lines after it describe the shutdown.
 
-/// Words that mark a line as an error, whatever else it says.
+/// Words that mark a line as an error, regardless of the other words.
 const ERROR_LEVELS: [&str; 9] =
     ["alert", "crit", "critical", "emerg", "err", "error", "fatal", "panic", "severe"];
 /// Words that mark a line as harmless, if they come before any of the above.
@@ -27,7 +27,7 @@ const SYSTEM_ERRORS: [&str; 13] = [
     "segmentation fault",
     "too many open files",
 ];
-/// These also occur in remarks, so they count only if no line is clearer.
+/// These words also occur in harmless remarks, so they count only if no line is a clearer error.
 const COMPLAINTS: [&str; 9] = [
     "can't ",
     "cannot ",

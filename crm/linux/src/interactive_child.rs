@@ -90,7 +90,7 @@ impl InteractiveChild {
         }
     }
 
-    /// Its exit code. `None` if a signal ended it, or if it still runs.
+    /// The child's exit code. `None` if the child was ended by a signal or still runs.
     pub fn code(&mut self) -> Option<i32> {
         self.child.try_wait().ok().flatten().and_then(|status| status.code())
     }
@@ -201,7 +201,7 @@ impl Dialogue {
         })
     }
 
-    /// What the client prints in reply, and how that ends.
+    /// Returns the client's reply, and the way in which the reply ended.
     pub fn exchange(
         &mut self,
         question: &str,

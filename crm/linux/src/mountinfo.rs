@@ -80,7 +80,8 @@ impl Table {
         Some((holder.device, holder.root.join(below)))
     }
 
-    /// The mount that covers this one or a directory above it, so that its path no longer leads to it.
+    /// Finds the mount that covers `mount` or a directory above it. The path of a covered mount no
+    /// longer leads to that mount.
     pub fn covering(&self, mount: &Mount) -> Option<&Mount> {
         let right_over = |other: &&Mount| other.parent == mount.id && other.at == mount.at;
         self.mounts.iter().find(right_over).or_else(|| self.hiding(mount))
@@ -140,7 +141,8 @@ impl Mount {
         self.has_option("ro") || self.has_option("emergency_ro")
     }
 
-    /// The directories that make up an overlay. It keeps their filesystems alive when they are unmounted.
+    /// The directories that make up an overlay. The overlay keeps their filesystems alive after an
+    /// unmount.
     pub fn layers(&self) -> impl Iterator<Item = &Path> {
         let options = Some(self.superblock.as_str()).filter(|_| self.kind == "overlay");
         let options = options.unwrap_or_default().split(',');

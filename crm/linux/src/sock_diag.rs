@@ -30,9 +30,9 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 pub struct TcpSocket {
     pub local: SocketAddr,
     pub remote: SocketAddr,
-    /// Its state is one of [`OPEN`].
+    /// The socket's state is one of [`OPEN`].
     pub is_open: bool,
-    /// It listens for IPv6, and not for IPv4 too.
+    /// The socket listens for IPv6 only.
     pub is_ipv6_only: bool,
     /// The user that created it.
     pub uid: u32,
@@ -53,7 +53,8 @@ pub struct Traffic {
     pub segments_received: u32,
     pub segments_sent: u32,
     pub bytes_acknowledged: u64,
-    /// What the local program has not read, and what the other end has not acknowledged.
+    /// The bytes that the local program has not read, plus the bytes that the peer has not
+    /// acknowledged.
     pub queued_bytes: u32,
 }
 
@@ -91,7 +92,7 @@ impl Traffic {
     }
 }
 
-/// It includes a cookie, so it never matches a later socket with the same ports.
+/// The id includes a cookie, so it never matches a later socket with the same ports.
 #[derive(Clone, Copy, Debug)]
 pub struct SocketId {
     family: u8,
@@ -224,7 +225,7 @@ fn parse(body: &[u8]) -> Option<TcpSocket> {
     })
 }
 
-/// Each attribute begins with its length, which includes these four bytes, and its type.
+/// Each attribute begins with a four-byte header: the length, including the header, and the type.
 fn attribute(body: &[u8], wanted: u16) -> Option<&[u8]> {
     let mut rest = body.get(MESSAGE_BYTES..)?;
     loop {

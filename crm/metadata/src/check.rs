@@ -89,7 +89,7 @@ impl MetaData {
 }
 
 impl Parameter {
-    /// What `value` would have to be, if it does not fit.
+    /// Describes the expected value, if `value` is invalid for this parameter.
     pub fn misfit(&self, value: &str) -> Option<String> {
         if !self.values.is_empty() {
             let fits = self.values.iter().any(|allowed| allowed == value);

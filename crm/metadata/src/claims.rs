@@ -1,5 +1,5 @@
-//! What a resource needs for itself alone, such as an address or a mount point. The agent's meta-data say which parameters
-//! name such a thing.
+//! Claims: the objects that a resource needs exclusively, such as an address or a mount point. The
+//! agent's meta-data declare which parameters name such an object.
 
 use crate::{Kind, MetaData, Parameter, parse_address};
 use crm_collections::SortedMap;
@@ -16,7 +16,7 @@ pub enum ClaimKind {
     Device,
     /// A directory on which it mounts a filesystem.
     MountPoint,
-    /// A directory in which it keeps its data.
+    /// A directory in which the resource keeps data.
     Directory,
     /// A TCP port. It conflicts only between resources that can run on the same node.
     Port,

@@ -20,7 +20,8 @@ static ASSUMED: LazyLock<Descriptions> = LazyLock::new(|| {
     [RELEASED, EXTERNAL].into_iter().flat_map(|json| decode(json).unwrap_or_default()).collect()
 });
 
-/// What is assumed of `agent` if the configuration comes without its meta-data. It lists only some of the parameters.
+/// The meta-data that are assumed if a configuration has none for `agent`. Only some of the
+/// parameters are listed.
 pub fn assumed(agent: &str) -> Option<&'static MetaData> {
     ASSUMED.get(agent)
 }

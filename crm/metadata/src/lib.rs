@@ -118,13 +118,13 @@ pub struct Parameter {
     /// The resource cannot work without it.
     #[serde(default)]
     pub required: bool,
-    /// What its text must look like.
+    /// The type of the value.
     #[serde(rename = "type", default)]
     pub kind: Kind,
     /// The value that counts when none is given.
     #[serde(default, deserialize_with = "optional_text")]
     pub default: Option<String>,
-    /// What it does, in a sentence or two.
+    /// The purpose of the parameter, in a sentence or two.
     #[serde(default)]
     pub description: String,
     /// No two resources of this agent may have the same value.

@@ -2,7 +2,7 @@
 
 use crm_collections::SortedMap;
 
-/// What the agent needs to know about the service.
+/// The facts that the agent needs about the service.
 #[derive(Clone, Copy, Debug)]
 pub struct SettingsCheck<'a> {
     pub params: &'a SortedMap<String, String>,

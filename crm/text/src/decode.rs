@@ -45,7 +45,7 @@ pub fn decode(bytes: &[u8]) -> String {
         let text = char::decode_utf16(units).map(|unit| unit.unwrap_or(LOST));
         return with_line_feeds(text.collect());
     }
-    // One for each program that put its own before it.
+    // Strip every leading byte order mark, because each editor may have added one.
     let mut bytes = bytes;
     while let Some(rest) = bytes.strip_prefix(MARK) {
         bytes = rest;
@@ -86,7 +86,7 @@ fn utf16(bytes: &[u8]) -> Option<(Order, &[u8])> {
         [0xFE, 0xFF, rest @ ..] => return Some((Order::Big, rest)),
         _ => {}
     }
-    let beginning = bytes.get(..bytes.len().min(LOOKED_AT)).unwrap_or_default();
+    let beginning = bytes.get(..bytes.len().min(SAMPLE_BYTES)).unwrap_or_default();
     let (mut even, mut odd) = (0, 0);
     for pair in beginning.chunks_exact(2) {
         even += usize::from(pair.first() == Some(&0));
@@ -101,7 +101,7 @@ fn utf16(bytes: &[u8]) -> Option<(Order, &[u8])> {
 
 const MARK: &[u8] = b"\xEF\xBB\xBF";
 /// Bytes in which UTF-16 is recognised.
-const LOOKED_AT: usize = 16;
+const SAMPLE_BYTES: usize = 16;
 
 #[cfg(test)]
 mod tests {

@@ -19,7 +19,7 @@ pub fn called<'a>(names: impl IntoIterator<Item = &'a str>, host: &str) -> Optio
     found.filter(|_| !several)
 }
 
-/// Whether two host names may be those of one machine: where one ends, the other may go on with a domain.
+/// Whether two host names may name the same machine: one name may be the other plus a domain.
 fn is_same(one: &str, other: &str) -> bool {
     let plain = |name: &str| name.trim_end_matches('.').to_ascii_lowercase();
     let (one, other) = (plain(one), plain(other));

@@ -5,7 +5,7 @@ use std::fmt;
 
 use crate::LOST;
 
-/// What a character is, and what to type instead.
+/// The description of a character, and the character to type instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lookalike {
     /// The character.
@@ -17,7 +17,7 @@ pub struct Lookalike {
 }
 
 impl Lookalike {
-    /// Whether nobody sees it, so that nobody can have meant it.
+    /// Whether the character is invisible, and so cannot have been intended.
     #[must_use]
     pub fn is_unseen(&self) -> bool {
         self.character.is_whitespace()

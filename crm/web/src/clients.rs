@@ -24,7 +24,7 @@ struct Open {
 #[derive(Debug, Default)]
 struct State {
     close: Arc<Notify>,
-    /// It waits for the answer to a health check, so the delay is not its fault.
+    /// The client waits for the answer to a health check, so it is not causing the delay.
     awaits_health: bool,
     unread: usize,
 }

@@ -20,7 +20,7 @@ pub(crate) const INTERRUPTIONS: usize = 50;
 const EVENTS_MAX: usize = 200;
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// One answer of the daemon.
+/// A cached answer of the daemon.
 #[derive(Clone, Debug)]
 pub(crate) struct CachedStatus {
     pub(crate) snapshot: Snapshot,

@@ -7,7 +7,7 @@ use super::takes::Era;
 use super::{clashes, hosts};
 use crate::quorum::{Hosts, Quorum};
 
-/// What the check knows in addition to the files.
+/// The facts that the check uses in addition to the files.
 #[derive(Clone, Debug, Default)]
 pub struct Context {
     /// The nodes of the cluster; empty if they are not known.

@@ -6,13 +6,13 @@ use super::finding::{Finding, Harm, Severity};
 use super::hosts;
 use super::model::{Address, Configuration, Host, Resource};
 
-/// What a device, disk or address is used for.
+/// The use of a device, disk or address.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Use<'a> {
     Device,
     Address,
     Data,
-    /// On the whole device, or at one place on it: `/dev/vdc[0]`.
+    /// Metadata on the whole device, or at an index on the device: `/dev/vdc[0]`.
     Metadata(Option<&'a str>),
 }
 

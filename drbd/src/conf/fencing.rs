@@ -77,7 +77,7 @@ fn suspended_writes(check: &mut Check<'_>) {
 
 fn handler(check: &mut Check<'_>, policy: &Setting) {
     let find = |name: &str| check.resource.settings.find("handlers", name);
-    // 9 never calls it by its old name.
+    // DRBD 9 never calls the handler by its old name.
     let handler = find("fence-peer").or(find("outdate-peer").filter(|_| check.era == Era::Eight));
     let place = Some(&handler.unwrap_or(policy).place);
     let hint = format!("set {HANDLER_LINE}");

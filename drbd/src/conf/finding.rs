@@ -23,13 +23,13 @@ impl fmt::Display for Place {
 /// How bad it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// It works, and could be safer.
+    /// The setting works, but could be safer.
     Warning,
     /// Data can be lost, two nodes may serve, or DRBD refuses the file.
     Error,
 }
 
-/// What it does to a takeover.
+/// The effect of a finding on a takeover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {
     /// Nothing in particular.
@@ -45,7 +45,7 @@ pub enum Harm {
 pub struct Finding {
     /// How bad it is.
     pub severity: Severity,
-    /// What it does to a takeover.
+    /// The effect on a takeover.
     pub harm: Harm,
     /// The resource; empty for what belongs to none.
     pub resource: String,
@@ -78,6 +78,6 @@ impl fmt::Display for Finding {
 pub struct SyntaxError {
     /// Where.
     pub place: Place,
-    /// What was expected and what was found.
+    /// The message: the expected and the actual setting.
     pub what: String,
 }

@@ -10,7 +10,7 @@ use crate::clip;
 
 /// The result of checking against one version's grammar.
 pub(super) struct GrammarCheck {
-    /// What this version does not accept.
+    /// The statements that this version rejects.
     pub(super) findings: Vec<Finding>,
     /// The number of keywords that only this version allows at their position.
     pub(super) only: usize,
@@ -196,7 +196,7 @@ fn number(section: &Section) -> Option<u32> {
 /// Sections that drbdadm allows only once.
 const ONCE: [&str; 9] =
     ["common", "disk", "global", "handlers", "net", "options", "proxy", "startup", "syncer"];
-/// 8.4 knows these, and no others with `no-`.
+/// The only options that DRBD 8.4 accepts with the prefix `no-`.
 const NEGATED: [&str; 5] =
     ["no-disk-barrier", "no-disk-drain", "no-disk-flushes", "no-md-flushes", "no-tcp-cork"];
 const MOST_FINDINGS: usize = 100;

@@ -13,11 +13,12 @@ use crate::quorum::Quorum;
 pub struct Configuration {
     /// In the order of the files, with the settings of `common` merged in.
     pub resources: Vec<Resource>,
-    /// What `global` says; `None` if there is no such section.
+    /// The settings of the `global` section; `None` if there is no such section.
     pub global: Option<Settings>,
     /// The DRBD version that the keywords belong to; `None` if both versions accept them all.
     pub era: Option<Era>,
-    /// What DRBD rejects or misreads. If one of these is an error, drbdadm rejects the whole configuration.
+    /// The statements that DRBD rejects or misreads. After any error, drbdadm rejects the whole
+    /// configuration.
     pub faults: Vec<Finding>,
 }
 
@@ -28,7 +29,7 @@ pub struct Resource {
     pub name: String,
     /// Where it begins.
     pub place: Place,
-    /// Its options, with those of `common` as defaults.
+    /// The resource's options, with the options of `common` as defaults.
     pub settings: Settings,
     /// The nodes that hold it.
     pub hosts: Vec<Host>,
@@ -43,7 +44,8 @@ pub struct Settings(pub(super) SortedMap<(String, String), Setting>);
 /// One option.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// Its values, joined; `yes` if it was only named, `no` if it was named with `no-`.
+    /// The option's values, joined. An option without a value gives `yes`, or `no` with the prefix
+    /// `no-`.
     pub value: String,
     /// Where it stands.
     pub place: Place,
@@ -58,7 +60,7 @@ pub struct Host {
     pub on_top_of: Option<String>,
     /// Where it begins.
     pub place: Place,
-    /// Where it listens for its peers; the first one, if it has several.
+    /// The address at which the host listens for its peers; the first, if there are several.
     pub address: Option<Address>,
     /// The id by which its peers know it (DRBD 9).
     pub node_id: Option<u32>,
@@ -75,7 +77,8 @@ pub struct Connection {
     pub place: Place,
     /// The names of its ends; more than two for a mesh.
     pub hosts: Vec<String>,
-    /// Where each end listens, if that is said here: one address a path.
+    /// The address at which each end listens, if the connection sets it. There is one address per
+    /// path.
     pub addresses: Vec<(String, Address)>,
     /// The resource's settings, overridden by the connection's own.
     pub settings: Settings,
@@ -103,7 +106,7 @@ pub struct Volume {
     pub disk: Option<String>,
     /// `internal`, or a device and index.
     pub meta_disk: Option<String>,
-    /// What its own `disk { ... }` says.
+    /// The settings of the volume's own `disk { ... }` section.
     pub settings: Settings,
 }
 

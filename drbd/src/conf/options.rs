@@ -108,7 +108,7 @@ pub(super) const DISK: &[Row] = &[
     ("use-bmbv", YesNo, Eight),
 ];
 
-/// What `disk` holds in a connection: only what concerns one peer.
+/// The options of `disk` inside a connection, which are the options that concern a single peer.
 pub(super) const PEER_DISK: &[Row] = &[
     ("bitmap", YesNo, Nine),
     ("c-delay-target", Number(1, 100, 0), Nine),

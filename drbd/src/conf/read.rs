@@ -11,7 +11,7 @@ use super::model::{Address, Configuration, Connection, Host, Resource, Setting, 
 use super::takes::Era;
 use super::tree::{Item, Section, Source, Statement, parse};
 
-/// Reads a file and all that it includes.
+/// Reads a file and all included files.
 ///
 /// # Errors A syntax error, or a missing file.
 pub fn read(
@@ -223,7 +223,8 @@ fn host(item: &Item, shared: &SortedMap<u32, Volume>, above: &Settings) -> Optio
     Some(host)
 }
 
-/// It runs wherever the resource below is Primary, and its disks are that one's devices.
+/// A stacked resource runs wherever the lower resource is Primary, and uses the lower resource's
+/// devices as disks.
 fn stack(host: &mut Host, lower: &Resource) {
     host.names = lower.hosts.iter().flat_map(|host| host.names.clone()).collect();
     for (number, volume) in &mut host.volumes {

@@ -57,7 +57,7 @@ pub fn same_settings(resource: &Resource) -> SortedMap<&'static str, u16> {
                 .collect()
         }),
     );
-    // With several connections, each host's file may list only its own.
+    // With several connections, each host's file may list only that host's connections.
     if resource.connections.len() <= 1 {
         all.insert(
             "address",

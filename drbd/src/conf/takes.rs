@@ -43,7 +43,7 @@ pub(super) enum Takes {
     One(&'static [&'static str]),
     /// Minimum, maximum, and the bytes per unit of a bare number (0 if it is not an amount of data).
     Number(u64, u64, u64),
-    /// A number from 1, or one of these.
+    /// A number from 1, or one of these words.
     NumberOr(&'static [&'static str]),
     /// A string shorter than this many bytes.
     Text(usize),
@@ -58,7 +58,7 @@ pub(super) struct InvalidValue {
 }
 
 impl Takes {
-    /// What is wrong with the values of an option; `None` if they are good.
+    /// Checks the values of an option; `None` if the values are valid.
     pub(super) fn value_error(self, option: &str, values: &[Word]) -> Option<InvalidValue> {
         let expected = match (self, values) {
             (Takes::Words, [_, ..]) | (Takes::Nothing | Takes::YesNo, []) => return None,
@@ -85,7 +85,7 @@ impl Takes {
         Some(InvalidValue { what, hint: format!("`man drbd.conf` describes `{option}`") })
     }
 
-    /// What was expected instead of this value; `None` if it is valid.
+    /// Describes the expected value; `None` if `value` is valid.
     fn expected(self, value: &str) -> Option<String> {
         let one_of = |words: &[&str]| format!("one of {}", words.join(", "));
         let (good, expected) = match self {

@@ -33,7 +33,7 @@ pub struct Statement {
     pub place: Place,
 }
 
-/// What a file or section is made of.
+/// An element of a file or section.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Item {
     /// With braces.
@@ -57,16 +57,16 @@ impl Source for () {
     }
 }
 
-/// A file with all that it includes.
+/// A file with all included files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tree {
-    /// In the order in which they are read.
+    /// The items, in reading order.
     pub items: Vec<Item>,
     /// Files that DRBD's tools reject or misread because of their encoding or line endings.
     pub faults: Vec<Finding>,
 }
 
-/// Reads a file and all that it includes.
+/// Reads a file and all included files.
 ///
 /// # Errors A syntax error, or a missing file.
 pub fn parse(file: &str, bytes: &[u8], source: &mut dyn Source) -> Result<Tree, SyntaxError> {
@@ -78,7 +78,7 @@ pub fn parse(file: &str, bytes: &[u8], source: &mut dyn Source) -> Result<Tree, 
 struct Reader<'a> {
     source: &'a mut dyn Source,
     tree: Tree,
-    /// What was read already is not read again.
+    /// The files that were already read, and are not read again.
     seen: SortedSet<String>,
 }
 

@@ -30,7 +30,7 @@ pub struct Pair {
 pub struct Side {
     /// The node's name in the cluster, which must be its host name.
     pub node: String,
-    /// Its address on the replication link.
+    /// The node's address on the replication link.
     pub ip: IpAddr,
     /// The backing device.
     pub disk: String,

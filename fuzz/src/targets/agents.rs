@@ -1,4 +1,4 @@
-//! What agents and fencing devices are told, and what they answer.
+//! The input and the output of agents and fencing devices.
 
 use crate::planted;
 use crm_daemon::fuzzing;

@@ -19,7 +19,7 @@ pub fn feed(data: &[u8]) {
         switch_sending("authkeys", text, key),
         drop_key("authkeys", text, key),
     ] {
-        // What is written must be read again.
+        // A file that the rotation writes must be readable.
         if let Ok(changed) = changed {
             AuthKeys::parse("authkeys", &changed).expect("a rotation made a file that is refused");
         }

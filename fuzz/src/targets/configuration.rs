@@ -13,7 +13,7 @@ pub fn feed(data: &[u8]) {
         assert!(!diagnostic.render(true).is_empty());
         assert!(!diagnostic.one_line().contains('\n'));
     }
-    // What the core reads is what was checked.
+    // The core must accept every configuration that the check accepts.
     assert!(refused || crm_config::parse_for_core(text).is_ok());
     if let Some(cluster) = &checked.cluster {
         crm_config::budget(cluster).iter().for_each(|line| drop(line.to_string()));

@@ -4,7 +4,7 @@ use crate::planted;
 use crate::talk::{CLUSTER, endpoint, keys};
 use crm_wire::{ClusterId, Endpoint, Reject};
 
-/// Bytes of unfinished messages, of all senders: the wire's own limit and what goes with it.
+/// The limit on unfinished messages of all senders, in bytes: the wire's own limit plus overhead.
 const HELD_MAX: usize = 16 * 1024 * 1024;
 
 pub fn feed(data: &[u8]) {

@@ -1,4 +1,4 @@
-//! One reader, or one family of readers, a file.
+//! The fuzz targets. Each file covers one parser, or one family of parsers.
 
 mod agents;
 mod authkeys;

@@ -25,8 +25,8 @@ pub(crate) trait Agent {
     const NAME: &str;
     /// False for an agent that implements other syntax of `cluster.yaml`, such as `systemd:UNIT` or `after_start`.
     const LISTED: bool = true;
-    /// For a TCP server, the setting that selects its addresses. Its status then reports if it does
-    /// not listen where the clients expect it.
+    /// For a TCP server, the setting that selects the listening addresses. The status check then
+    /// reports a server that does not listen at the clients' addresses.
     const LISTEN_SETTING: Option<&str> = None;
 
     fn meta_data() -> MetaData;

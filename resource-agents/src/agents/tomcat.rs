@@ -138,7 +138,7 @@ fn served(base: &Path) -> ExclusiveData<'static> {
     let place = KnownPath::new(base);
     ExclusiveData::new(base.display().to_string(), move |stat| {
         let has_this_base = arguments_of(stat).is_some_and(|words| {
-            // Without a base of its own, Tomcat uses its home.
+            // Tomcat uses `catalina.home` if `catalina.base` is not set.
             option(&words, &["-Dcatalina.base="])
                 .or_else(|| option(&words, &["-Dcatalina.home="]))
                 .is_some_and(|base| place.is_named_by(stat, Path::new(base)))

@@ -104,7 +104,7 @@ pub(super) fn reaping<T>(call: impl FnOnce() -> T) -> T {
     if prctl::get_child_subreaper() != Ok(true) {
         return call();
     }
-    // The agent itself is not among them: its exit code belongs to the call.
+    // The agent is not among the adopted processes, because its exit code belongs to the call.
     let mut adopted = descendants().unwrap_or_default();
     std::thread::scope(|scope| {
         let (_running, ended) = mpsc::channel::<()>();

@@ -121,12 +121,12 @@ fn check_lost_state(suite: &mut Suite<'_>) -> Result<(), Failure> {
     };
     suite.expect(name, "status", &[Exit::Ok, Exit::Generic]);
     suite.expect("without its state directory it stops", "stop", &[Exit::Ok]);
-    let looked = nothing_left(suite, "and nothing of it is left", &before, &made);
+    let outcome = nothing_left(suite, "and nothing of it is left", &before, &made);
     // Restore the directory, which the following checks may need.
     let _ = fs::remove_dir_all(&directory);
     let _ = fs::rename(&aside, &directory);
     suite.expect("with its old state directory it stops too", "stop", &[Exit::Ok]);
-    looked
+    outcome
 }
 
 /// Kills a start halfway, as the daemon does at the timeout.

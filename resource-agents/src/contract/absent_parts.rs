@@ -11,7 +11,7 @@ use crate::shared::child;
 pub const ABSENT_MOUNTS: &str = "CRM_ABSENT_MOUNTS";
 /// The variable that is `yes` if an earlier resource may provide this one's block device.
 pub const ABSENT_DEVICE: &str = "CRM_ABSENT_DEVICE";
-/// The attribute with which a successful `validate` says what it could not check.
+/// The attribute in which a successful `validate` lists the parts that it could not check.
 pub const UNCHECKED: &str = "unchecked";
 /// The attribute of a failed `validate` whose finding does not prove that a start would fail.
 pub const MAY_START: &str = "may_start";

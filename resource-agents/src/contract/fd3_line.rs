@@ -14,7 +14,7 @@ pub enum Line {
         /// The rest of the line.
         value: String,
     },
-    /// What the agent is doing right now.
+    /// The agent's current activity.
     Progress(String),
     /// The reason for a failure or for the current state, shown to the operator.
     Reason(String),

@@ -25,7 +25,7 @@ use crate::contract::roles::Roles;
 use crate::contract::silence::Silent;
 use crate::metadata::{MetaData, Problem, parse_address, parse_boolean};
 
-/// What an agent is asked to do.
+/// The action that an agent is asked to perform.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     /// Print the description.
@@ -102,7 +102,7 @@ impl Exit {
 pub struct Failure {
     /// The exit code.
     pub exit: Exit,
-    /// What was expected, what was found, what to do.
+    /// The message: the expected and the actual state, and advice.
     pub reason: String,
     /// An external fault: the cause is outside the resource and this node, so it is not counted as
     /// a failure.
@@ -168,7 +168,7 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// What a built-in agent's action returns.
+/// The result of a built-in agent's action.
 pub(crate) type Outcome = Result<(), Failure>;
 
 /// One call of a built-in agent.
@@ -213,7 +213,7 @@ pub(crate) struct Context {
     pub(crate) data_history: DataHistory,
     pub(crate) successor: Option<Successor>,
     pub(crate) early_takeover: EarlyTakeover,
-    /// Where clients expect this server itself.
+    /// The addresses at which clients expect this server itself.
     pub(crate) client_addresses: Vec<IpAddr>,
     /// Nodes that the cluster has proved dead.
     pub(crate) peers_dead: SortedSet<String>,

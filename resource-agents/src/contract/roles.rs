@@ -23,7 +23,7 @@ pub(crate) struct Roles {
     pub(crate) renew: Option<String>,
     /// The nodes for which the primary's commits wait.
     pub(crate) sync: Vec<String>,
-    /// One of them is enough.
+    /// The confirmation of any one standby is enough.
     pub(crate) sync_any: bool,
     /// Commits wait for a standby even right after a promotion.
     pub(crate) sync_required: bool,

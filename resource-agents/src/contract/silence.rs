@@ -10,7 +10,7 @@ use crate::shared::state_files;
 /// A timer may end this much before the deadline from which it was set.
 const TOLERANCE: Duration = Duration::from_millis(20);
 
-/// What did not answer: the value of the attribute `silent`.
+/// The part that did not answer, as the value of the attribute `silent`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Silent {
     Server,

@@ -1,7 +1,8 @@
 //! `crm-agent http-checks`: sends the requests of all HTTP checks of a daemon.
 //!
-//! It reads one [`Request`] per line of its standard input, and writes one [`Answer`] per line to descriptor 3, both as JSON. It
-//! exits when its input is closed, so it never outlives the daemon.
+//! The helper reads one [`Request`] per line from standard input, and writes one [`Answer`] per
+//! line to descriptor 3, both as JSON. The helper exits when the input is closed, so it never
+//! outlives the daemon.
 
 use crm_collections::SortedMap;
 use crm_http::{CheckClient, CheckError, Trust};

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::tools;
 use crate::shared::state_files;
 
-/// Agents check these before they do anything.
+/// Agents check these variables before doing anything else.
 const CLONE: [(&str, &str); 10] = [
     ("clone", "0"),
     ("clone_max", "2"),

@@ -17,7 +17,7 @@ const MAX_OUTPUT: u64 = 64 << 10;
 
 /// Each error is a message for the operator.
 pub(super) trait Database {
-    /// Why the server is too busy to answer the agent, if it says so itself.
+    /// The reason why the server is too busy to answer the agent, if the server reports any.
     fn overload(&self, deadline: Deadline) -> Option<&'static str>;
 
     /// The position of a primary. Fails if it cannot write.

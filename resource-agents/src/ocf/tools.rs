@@ -1,6 +1,6 @@
-//! Emulates the Pacemaker tools that promotable agents call. They store the attributes of one
-//! resource on this node, one file each, until the next boot. Of other nodes they know only
-//! which one is the primary, and its `ID_REPL_INFO`.
+//! Emulates the Pacemaker tools that promotable agents call. The tools store the attributes of one
+//! resource on this node, in one file each, until the next boot. About other nodes, only the
+//! primary's name and `ID_REPL_INFO` are available.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};

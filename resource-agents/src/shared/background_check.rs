@@ -55,7 +55,7 @@ impl<'a> BackgroundCheck<'a> {
         Ok(true)
     }
 
-    /// What the last check that ended has returned.
+    /// The result of the last completed check.
     pub(crate) fn result(&self) -> Option<String> {
         state_files::load(&self.result_file).ok()?
     }

@@ -21,7 +21,7 @@ const CLIENTS_MAX: usize = 2000;
 pub(crate) struct Round {
     /// The other ends of the connections of the group's addresses.
     pub(crate) clients: Vec<SocketAddr>,
-    /// Those of them that have been quiet for `idle`.
+    /// The clients that have been quiet for `idle`.
     pub(crate) quiet: Vec<SocketAddr>,
     pub(crate) idle: Duration,
 }
@@ -56,7 +56,7 @@ pub(crate) fn drain(call: &Call, close: impl Fn(&Round) -> Result<String, Failur
     }
 }
 
-/// Also tells whether clients were left out.
+/// Prepares the next round. The flag is true if some clients were left out.
 fn next_round(call: &Call, idle: Duration) -> Result<(Round, bool), Failure> {
     let sockets = sock_diag::connections_of(&call.context.client_addresses)
         .map_err(|error| Failure::system("cannot list the connections", &error))?;

@@ -11,7 +11,8 @@ use crate::shared::child;
 const LINE_BYTES_MAX: u64 = 256;
 const DEPTH_MAX: usize = 5;
 
-/// The program and its interpreter must exist, unless they are on a volume. `of` says what needs it.
+/// Checks that the program and its interpreter exist, unless they are on a volume. `of` names the
+/// user of the program in messages.
 pub(crate) fn require_program(call: &Call, program: &str, of: &str) -> Outcome {
     let (mut name, mut what) = (program.to_owned(), format!("the program {program} of {of}"));
     for _ in 0..DEPTH_MAX {

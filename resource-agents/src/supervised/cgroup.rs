@@ -1,7 +1,7 @@
 //! The cgroup in which a server is started, and the note on it that says which resource it belongs to.
 //!
-//! The daemon gives each call its own cgroup where it can. A call without one, such as a call by hand, creates one if that
-//! is permitted.
+//! The daemon gives each call a separate cgroup if possible. An agent that is called without a
+//! cgroup, for example by hand, creates one if permitted.
 
 use crm_collections::SortedSet;
 use std::ffi::OsStr;
@@ -21,7 +21,7 @@ const AGENT_PREFIX: &str = "crm-agent.";
 /// A younger cgroup may still be waiting for its first process.
 const SWEPT_AFTER: Duration = Duration::from_secs(60);
 
-/// Where a start puts its program.
+/// The cgroup in which a start puts the program.
 #[derive(Debug)]
 pub(crate) struct OwnCgroup {
     pub(crate) cgroup: Cgroup,

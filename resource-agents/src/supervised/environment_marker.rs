@@ -1,8 +1,9 @@
 //! An environment variable that marks every process of a start, so that they can be found without
 //! any state file.
 //!
-//! A process loses the marker if it changes user or overwrites its environment with a title. Any
-//! user can also forge it, so it identifies only the process that carries it and its children.
+//! A process loses the marker by changing user or by overwriting its environment with a title. Any
+//! user can also forge the marker, so a marker identifies only the marked process and that
+//! process's children.
 
 use crate::contract::Context;
 use crate::shared::procfs::{self, Stat};

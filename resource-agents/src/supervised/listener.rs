@@ -84,7 +84,7 @@ pub(crate) fn describe(listeners: &[Listener]) -> String {
     let mut pids = procfs::pids().unwrap_or_default();
     pids.retain(|pid| listeners.iter().any(|listener| listener.is_held_by(*pid)));
     match pids.as_slice() {
-        // It is in another pid namespace, or we lack permission.
+        // The listener is in another pid namespace, or we lack permission.
         [] => "a server that cannot be seen from here".to_owned(),
         pids => procfs::describe_all(pids),
     }

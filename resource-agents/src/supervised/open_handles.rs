@@ -1,5 +1,5 @@
-//! What a process holds: open files, sockets, libraries and shared memory. These identify a server
-//! whatever its program is called.
+//! The handles of a process: open files, sockets, libraries and shared memory. The handles identify
+//! a server regardless of its program's name.
 
 use std::io;
 use std::os::fd::AsRawFd;

@@ -48,7 +48,7 @@ pub(super) fn end(call: &Call, servers: &[Process], deadline: Deadline) -> Resul
             call.channel.progress(format!("{unit} could not be stopped: {why}"));
         }
     }
-    // These scripts ignore other signals and hold no data.
+    // Use SIGKILL: the supervisors' scripts ignore other signals, and hold no data.
     signal(&supervisors, Signal::SIGKILL);
     Ok(())
 }

@@ -19,7 +19,8 @@ const USUAL_PORTS: [u16; 6] = [80, 443, 445, 3306, 5432, 8080];
 /// SSH, SMTP, DNS, rpcbind, LLMNR and `crm web`. Many machines have them, and they are no proxies.
 const UNRELATED_PORTS: [u16; 6] = [22, 25, 53, 111, 5355, 7790];
 
-/// Reports a server that does not listen at its clients' addresses. `setting` selects its own.
+/// Reports a server that does not listen at the clients' addresses. `setting` names the setting
+/// that selects the server's addresses.
 pub(crate) fn report(call: &Call, setting: &str) {
     let wanted = &call.context.client_addresses;
     let Some(pid) = call.channel.watched_process().filter(|_| !wanted.is_empty()) else { return };

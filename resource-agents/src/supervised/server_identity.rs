@@ -19,7 +19,7 @@ use crate::shared::tracked_processes::{Process, ProcessTracker, pids};
 
 /// Data or a configuration that only one server may use.
 pub(crate) struct ExclusiveData<'a> {
-    /// Its description, which follows the word "serves" in messages.
+    /// A description of the data, which follows the word "serves" in messages.
     what: String,
     /// Tests that recognise a server, the cheapest first. The first one that finds a process decides.
     tests: Vec<Box<dyn Fn(&Stat) -> bool + 'a>>,
@@ -231,7 +231,7 @@ pub(crate) fn option<'a>(words: &'a [String], names: &[&str]) -> Option<&'a str>
 /// another root or other mounts.
 pub(crate) struct KnownPath {
     path: PathBuf,
-    /// Its file name after symbolic links are followed.
+    /// The file name after symbolic links are followed.
     name: Option<OsString>,
     number: Option<(u64, u64)>,
 }

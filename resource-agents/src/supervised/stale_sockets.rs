@@ -21,7 +21,7 @@ pub(crate) fn is_abandoned(socket: &Path) -> bool {
 /// Removes a socket and its lock file, unless a process listens there.
 ///
 /// # Errors
-/// One of them cannot be removed.
+/// A stale file cannot be removed.
 pub(crate) fn free_socket(socket: &Path, owner: &Credentials) -> Outcome {
     if !is_abandoned(socket) {
         return Ok(());

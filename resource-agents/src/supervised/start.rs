@@ -24,8 +24,8 @@ use crate::shared::procfs::{self, Stat};
 use crate::shared::syscall::{self, Credentials};
 use crate::shared::tracked_processes::Process;
 
-/// Starts the program unless it is running, and returns when it is ready. A failed start kills what
-/// it created, and keeps the record of anything that it cannot kill.
+/// Starts the program unless it already runs, and waits for readiness. A failed start kills the
+/// processes that it created, and keeps the record of any survivors.
 pub(crate) fn start(call: &Call, wanted: &Program, ready: &dyn Readiness) -> Outcome {
     if let Some(record) = Record::load(&call.context)? {
         if record.main_is_alive() {
@@ -69,7 +69,7 @@ pub(crate) fn start(call: &Call, wanted: &Program, ready: &dyn Readiness) -> Out
     let noted = record(&child, mark, cgroup.clone())
         .and_then(|record| record.store(&call.context).map(|()| record));
     let record = noted.inspect_err(|_| {
-        // Without a record it could not be found later, so kill it.
+        // Kill the program, because it could not be found later without a record.
         if let Ok(group) = i32::try_from(child.id()) {
             let _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
         }

@@ -51,7 +51,7 @@ pub(crate) fn needs_only_liveness_check(call: &Call) -> bool {
 /// gives the probe its time.
 ///
 /// # Errors
-/// It is not running, is unhealthy, or another server answers in its place.
+/// The server is not running or is unhealthy, or another server answers instead.
 pub(crate) fn answers(
     call: &Call,
     served: Option<&ExclusiveData<'_>>,
@@ -73,7 +73,7 @@ pub(crate) fn answers(
         Err(failure) if failure.exit == Exit::NotRunning => failure,
         Err(failure) => return Err(failure),
     };
-    // It may have been started outside the cluster.
+    // A server may have been started outside the cluster.
     let Some(served) = served else { return Err(ended) };
     let Some(server) = served.server()? else { return Err(ended) };
     call.channel.watch(Watch::Process(server.pid));

@@ -31,7 +31,7 @@ fn in_network<T: Send + 'static>(
     })
 }
 
-/// One statement over a new connection.
+/// Runs one statement over a new connection.
 ///
 /// # Errors
 /// No server answers within five seconds, or it refuses.

@@ -1,4 +1,5 @@
-//! PostgreSQL on each node, as an administrator installs it. Each node sees its own disk at one and the same path.
+//! Installs PostgreSQL on each node, as an administrator would. Every node mounts its own disk at
+//! the same path.
 
 use crate::namespaces::{Laboratory, Node};
 use std::fs;

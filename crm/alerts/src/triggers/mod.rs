@@ -70,7 +70,7 @@ pub(crate) struct Watch {
     calm_since: u64,
     /// The time of the last check.
     now: u64,
-    /// What happened before this time had no recipients.
+    /// No recipients were configured before this time.
     configured_since: u64,
     /// Notices that were left out, to be marked with the next alert.
     skipped: Vec<String>,

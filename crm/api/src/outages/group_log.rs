@@ -156,7 +156,8 @@ impl GroupLog {
                 if about_its_node =>
             {
                 match &event.data {
-                    // Without the advice to confirm the death, which needs its warning beside it.
+                    // Leave out the advice to confirm the death, which must not appear without its
+                    // warning.
                     EventData::FenceFailed { reason, .. } => {
                         self.note(&format!("fencing node {node} failed: {reason}"));
                     }
@@ -269,7 +270,7 @@ impl GroupLog {
         let (code, serves) = (event.code(), self.on.as_ref() == Some(on));
         let is_recent = |then: Moment| at.since(then) < EXPLAINS;
         if serves && code == EventCode::GroupAdopted {
-            // Only its daemon was gone.
+            // Only the daemon was down. The group kept running.
             self.forget_silence();
         } else if serves
             || matches!(
@@ -287,7 +288,8 @@ impl GroupLog {
                     self.note(&event.text);
                 }
             }
-            // Its owner has had it all the time, so the stop of the other copy begins no outage.
+            // The owner has held the group throughout, so stopping the other copy does not begin an
+            // outage.
             EventData::GivenBackEarly { to, .. } => {
                 self.open.take_if(|open| open.from.as_ref() == Some(to));
                 self.forget_silence();
@@ -313,7 +315,7 @@ impl GroupLog {
                 if self.only_external_fault {
                     self.open.take_if(|open| open.age(at.number) < NOTICEABLE);
                 }
-                // A restart after an external fault has no event of its own at its beginning.
+                // No event marks the beginning of a restart after an external fault.
                 let began = at.before(event.lasted);
                 let cause =
                     self.external_fault.take().or(self.failure.take().map(|(_, cause)| cause));
@@ -323,7 +325,7 @@ impl GroupLog {
                 self.end(on, at, keep);
             }
             EventCode::GroupFrozen if serves => {
-                // Other nodes may have lost sight of it, but it is alive.
+                // The node is alive, even if other nodes have lost contact with it.
                 self.forget_silence();
                 self.only_frozen = self.open.is_none();
                 self.begin(group, at.before(event.lasted), event.text.clone(), true);
@@ -400,7 +402,7 @@ impl GroupLog {
                         (format!("it was stopped on {on}: {reason}"), false)
                     }
                 };
-                // It has run there until now.
+                // The group has run on that node until now.
                 self.forget_silence();
                 (self.only_external_fault, self.only_frozen) = (false, false);
                 if self.open.is_none() {

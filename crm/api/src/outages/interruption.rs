@@ -16,7 +16,7 @@ pub struct Interruption {
     /// Since the Unix epoch.
     pub began: Duration,
     pub ended: Option<Duration>,
-    /// What began it, in one sentence.
+    /// The cause of the outage, in one sentence.
     pub cause: String,
     /// A failure began it, not an operator or a planned move.
     #[serde(default)]
@@ -30,7 +30,7 @@ pub struct Interruption {
     /// Set if it began with a restart in place.
     #[serde(default)]
     pub restart: Option<RestartCount>,
-    /// What was found and decided meanwhile, in order.
+    /// The findings and decisions during the outage, in order.
     pub evidence: Vec<String>,
     /// An operator had stopped the group, so this is no outage.
     #[serde(default)]

@@ -76,7 +76,7 @@ impl OutageLog {
         self.groups.iter().filter_map(open).collect()
     }
 
-    /// Of one group, oldest first; the last one may still go on.
+    /// The outages of a group, oldest first. The last outage may not have ended yet.
     pub fn of(&self, group: &GroupId) -> impl Iterator<Item = &Interruption> {
         self.groups.get(group).into_iter().flat_map(|log| log.past.iter().chain(&log.open))
     }

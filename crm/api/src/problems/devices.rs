@@ -55,7 +55,8 @@ fn repair(node: &NodeId, agent: &str, place: &str) -> String {
     )
 }
 
-/// A node never checks its own device, so it knows of its failure only from the others.
+/// A node never checks its own fencing device, so only the other nodes can report that the device
+/// has failed.
 fn failed_elsewhere(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     let mut all: Vec<ClusterProblem> = Vec::new();
     let others = seen.status.nodes.iter().filter(|it| Some(&it.id) != seen.status.node.as_ref());

@@ -18,14 +18,14 @@ use std::time::Duration;
 
 const RESTORE: &str = "restore the quorum, as its line above says";
 
-/// What is wrong with one group. Groups with the same finding share a line.
+/// The problem of one group. Groups with the same finding share a line.
 struct Finding {
     kind: fn(Vec<GroupId>) -> ProblemKind,
     why: String,
     awaits: Option<String>,
     /// The operator should begin with `crm why`.
     see_why: bool,
-    /// Its clients are served in spite of it.
+    /// The group's clients are served despite the problem.
     is_served: bool,
     /// GROUP stands for its name, GROUPS for the names of all that share the line.
     next: String,
@@ -205,7 +205,7 @@ fn after(separator: &str, text: Option<&str>) -> String {
     text.map(|text| format!("{separator}{text}")).unwrap_or_default()
 }
 
-/// What its owner says about its resources.
+/// The owner's report about the group's resources.
 fn reported(group: &GroupStatus) -> Option<&str> {
     group.reasons.0.iter().rev().find_map(|reason| match reason {
         Reason::Reported { text } => Some(text.as_str()),
@@ -213,7 +213,7 @@ fn reported(group: &GroupStatus) -> Option<&str> {
     })
 }
 
-/// What to do if the node with the other copy does not return.
+/// Advice for the case that the node with the other copy does not return.
 fn stale_advice(group: &GroupStatus) -> Option<String> {
     group.reasons.0.iter().find(|it| **it == Reason::OnlyStaleCopies).map(Reason::to_string)
 }
@@ -404,7 +404,7 @@ fn successor(group: &GroupStatus, owner: &NodeStatus, status: &Status) -> String
     }
 }
 
-/// It runs on no node.
+/// Explains why the group runs on no node.
 fn nowhere(group: &GroupStatus, status: &Status) -> Finding {
     if !status.quorum && group.without_quorum.is_none() {
         let found = match status.nodes.iter().any(is_out_of_sight) {
@@ -454,7 +454,7 @@ fn nowhere(group: &GroupStatus, status: &Status) -> Finding {
     down(why).next("wait; if that lasts: `crm why GROUP`")
 }
 
-/// It is down because a group that it needs is.
+/// Explains a group that is down because a group that it needs is down.
 fn awaits_group(reason: &Reason, status: &Status) -> Option<Finding> {
     let (Reason::ColocatedDown { group } | Reason::StartsAfter { group, .. }) = reason else {
         return None;
@@ -468,7 +468,7 @@ fn awaits_group(reason: &Reason, status: &Status) -> Option<Finding> {
     })
 }
 
-/// It failed on a node that could otherwise run it.
+/// Explains a group that has failed on a node that could otherwise run it.
 fn after_failures(group: &GroupStatus, status: &Status) -> Option<Finding> {
     let is_usable = |id: &NodeId| {
         find_node(status, id).is_some_and(|node| node.state == NodeState::Online && !node.standby)
@@ -503,7 +503,8 @@ fn unheld_role<'a>(group: &'a GroupStatus, status: &Status) -> Option<&'a Follow
     (service.managed.is_none() && !service.roles.values().any(fits)).then_some(follow)
 }
 
-/// It runs, and the next fault of its node would end that, or it has failed on another node.
+/// Reports a running group that would not survive the next fault of its node, or that has failed on
+/// another node.
 fn without_another_node(group: &GroupStatus, status: &Status) -> Option<Finding> {
     let (mut excluded, mut has_successor) = (Vec::new(), false);
     for other in group.verdicts.iter().filter(|it| Some(&it.node) != group.owner.as_ref()) {

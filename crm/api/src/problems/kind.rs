@@ -13,7 +13,8 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 use std::time::Duration;
 
-/// What is wrong. The serialised name of a variant is its stable code; docs/troubleshooting.md lists them.
+/// The kind of a problem. The serialised name of a variant is its stable code;
+/// docs/troubleshooting.md lists the codes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProblemKind {

@@ -28,7 +28,7 @@ pub(super) fn are_own_links_up(seen: ProblemInput<'_>) -> bool {
     seen.status.node.as_ref().is_some_and(|node| faults(node, seen).is_empty())
 }
 
-/// Whether its own faults keep this node from hearing any other.
+/// Whether local faults keep this node from receiving heartbeats from any peer.
 pub(super) fn is_isolated(seen: ProblemInput<'_>) -> bool {
     let Some(node) = &seen.status.node else { return false };
     let links = seen.status.nodes.iter().map(|node| node.links.len()).max().unwrap_or(0);
@@ -79,7 +79,8 @@ pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     local.chain(others).flat_map(of).collect()
 }
 
-/// Whether this finding of the readiness checks says what a line about a link says already.
+/// Whether this finding of the readiness checks repeats a problem that is already reported for a
+/// link.
 pub(super) fn repeats(problem: &ClusterProblem, seen: ProblemInput<'_>) -> bool {
     let ProblemKind::NodeUnfit { node, fault } = &problem.kind else { return false };
     matches!(fault, ReadinessFault::LinkAddressMissing { .. }) && !faults(node, seen).is_empty()
@@ -97,7 +98,7 @@ pub(super) fn silent_link(
     Some(match ends.into_iter().flatten().find(is_faulty) {
         // The coordinator's view of this node's own fault.
         Some(_) if seen.status.node.as_ref() == Some(node) => return None,
-        // One fault raises one alert.
+        // Report this as a note, so that one fault raises only one alert.
         Some(end) => ClusterProblem { gravity: Gravity::Note, ..problem }.why(
             match ends.into_iter().flatten().filter(is_faulty).all(|it| it == end) {
                 true => format!("that follows from the fault on {end}"),
@@ -155,7 +156,7 @@ pub(super) fn is_running(node: &NodeId, seen: ProblemInput<'_>) -> bool {
         || dropped_port(node, seen).is_some()
 }
 
-/// What this node has found out about one that is silent.
+/// This node's finding about a peer whose heartbeats have stopped.
 pub(super) fn finding(node: &NodeId, seen: ProblemInput<'_>) -> Option<SilenceFinding> {
     let state = find_node(seen.status, node)?.state;
     let own = seen.background.nodes.get(seen.status.node.as_ref()?)?;

@@ -65,7 +65,8 @@ pub struct ClusterProblem {
     #[serde(flatten, serialize_with = "ProblemKind::code_and_details")]
     pub kind: ProblemKind,
     pub gravity: Gravity,
-    /// It concerns only what is in maintenance or follows from `crm reboot`, so it pages nobody.
+    /// The problem only concerns something in maintenance, or follows from `crm reboot`, so no
+    /// operator is paged.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub in_maintenance: bool,
     /// `kind` as text: `db is down`.
@@ -78,9 +79,9 @@ pub struct ClusterProblem {
     pub since: Option<String>,
     /// The same in seconds before now.
     pub lasts_secs: Option<u64>,
-    /// One short clause; may be empty. `crm why GROUP` has all of it.
+    /// The cause in one short clause; may be empty. `crm why GROUP` prints the full explanation.
     pub why: String,
-    /// What happens by itself, and when: `tries again in 20 s`.
+    /// The cluster's next automatic step and its time, such as `tries again in 20 s`.
     pub awaits: Option<String>,
     /// What to do now, with the command between backticks; empty if nothing is to be done.
     pub next: String,
@@ -92,7 +93,7 @@ pub struct ClusterProblem {
 /// Since when each group has been down, as time since the Unix epoch. It comes from the history.
 pub type DownSince = SortedMap<GroupId, Duration>;
 
-/// What the problems are read from.
+/// The data from which the problems are derived.
 #[derive(Clone, Copy, Debug)]
 pub struct ProblemInput<'a> {
     pub status: &'a Status,
@@ -107,7 +108,8 @@ pub struct ProblemInput<'a> {
 #[must_use]
 pub fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     if membership::is_a_duplicate(seen.status) {
-        // Its view is not the cluster's, and advice such as `crm confirm-dead` would do harm.
+        // This node's view differs from the cluster's, so advice such as `crm confirm-dead` would
+        // do harm.
         return membership::problems(seen.status);
     }
     let mut all = Vec::new();
@@ -144,7 +146,7 @@ pub fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
         problem.in_maintenance = changes::is_in_maintenance(problem, seen.status)
             || changes::is_caused_by_reboot(problem, seen.status);
     }
-    // That a group has no other node follows from the lines about those nodes.
+    // Sort "no other node" last: that problem follows from the problems of those nodes.
     all.sort_by_key(|it| (it.gravity, matches!(it.kind, ProblemKind::NoOtherNode(_))));
     all
 }

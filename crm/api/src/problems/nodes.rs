@@ -40,7 +40,7 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
     let is_deaf = seen.status.one_way_links.iter().any(|it| it.to == *id && it.link.is_none());
     let was_fenced = history(node, seen).is_some_and(|it| it.fenced.is_some());
     let found = match node.state {
-        // That this node hears nothing says nothing about the others.
+        // An isolated node receives no heartbeats at all, so it cannot judge its peers.
         NodeState::Lost | NodeState::Unseen if links::is_isolated(seen) => return None,
         _ if links::dropped_port(id, seen).is_some() => return None,
         NodeState::Lost | NodeState::Unseen if links::is_running(id, seen) => {
@@ -107,7 +107,8 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
                 .next("if that lasts: `crm status` there shows what it waits for")
         }
         NodeState::Online if !node.voter && !node.never_votes && votes_elsewhere(seen) => {
-            // That node does not get its vote back by waiting, as its own line says.
+            // With one of these warnings, waiting does not restore the node's vote. The warning has
+            // its own line.
             let causes = [
                 Warning::StateRolledBack { node: id.clone() },
                 Warning::NotFollowing { node: id.clone() },

@@ -5,7 +5,7 @@ use crate::formatting::names;
 use crm_core::data::status::{GroupStatus, NodeState, NodeStatus, Status, Warning, WithoutQuorum};
 use crm_core::types::id::NodeId;
 
-/// What the lost quorum means for the groups.
+/// The effect of the lost quorum on the groups.
 #[must_use]
 pub fn lost_quorum(status: &Status) -> ProblemKind {
     let is_maintained = |group: &&GroupStatus| {

@@ -1,5 +1,5 @@
-//! Faults that the cluster has repaired by itself. An operator who was paged for one finds it in
-//! the status.
+//! Faults that the cluster has repaired automatically. The status lists these faults for an
+//! operator who was paged.
 
 use super::{ClusterProblem, ProblemInput, ProblemKind, WHY_CHARS, is_served};
 use crate::Interruption;
@@ -64,7 +64,7 @@ fn line(
     Some(ClusterProblem { groups, ..problem }.since(newest.ended, now))
 }
 
-/// What the next crash does.
+/// Describes the effect of the next crash.
 fn restarts_left(RestartCount { number, allowed, window }: RestartCount) -> String {
     format!(
         "; that was restart {number} of {allowed} allowed within {window}, after which a crash stops the group on that node"

@@ -117,8 +117,8 @@ pub fn is_copy_cut_off(group: &GroupStatus, node: &NodeId) -> bool {
     group.owner.as_ref().is_some_and(|owner| misses(owner, node) && misses(node, owner))
 }
 
-/// What to do about a reachable node whose copy the owner misses. The owner cannot tell why it has
-/// no connection, but the report of that node can.
+/// Advice for a reachable node whose copy is not connected to the owner. Only that node's report
+/// shows the cause; the owner cannot see it.
 pub(super) fn missing_copy_advice(group: &GroupStatus, status: &Status) -> Option<String> {
     let of_owner = group.data.get(group.owner.as_ref()?)?;
     let online = status.nodes.iter().filter(|it| it.state == NodeState::Online);

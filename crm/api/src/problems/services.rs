@@ -10,7 +10,8 @@ use crm_core::types::id::{GroupId, NodeId, ServiceId};
 
 const OWN_TOOLS: &str = "repair the replication with the server's own tools";
 
-/// Adds the problems of each service. They replace what `all` says of its groups where they know the cause better.
+/// Adds the problems of each service. A service's problem replaces those of its groups in `all` if
+/// it gives the cause more precisely.
 pub(super) fn add(status: &Status, all: &mut Vec<ClusterProblem>) {
     for service in status.services.iter().filter(|_| status.complete && !status.cluster_stopped) {
         let own = status.groups.iter().find(|group| group.id.as_str() == service.id.as_str());
@@ -141,7 +142,7 @@ fn standbys_behind(
         return Vec::new();
     }
     let is_behind = |node: &&NodeId| {
-        // It has this role only within the limits of lag.
+        // A node has the standby role only while its lag is within the limits.
         let has_role = service.roles.get(*node).is_some_and(|role| role == STANDBY);
         // A standby that hangs does not notice that it falls behind.
         let hangs = stream(managed, node).is_some_and(|it| it.missing || it.near == Some(false));

@@ -228,7 +228,8 @@ mod tests {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
 
-    /// Root runs there what an agent leaves in it; whoever may write to the parent cannot have made it before.
+    /// Root runs the files that an agent leaves in the directory. A user who may write to the
+    /// parent must not be able to create the directory in advance.
     #[test]
     fn test_directory_is_new_and_private() {
         let (one, other) = (OwnDirectory::new().expect("one"), OwnDirectory::new().expect("other"));

@@ -44,7 +44,7 @@ pub(crate) fn run(
 
 fn history(session: &mut Session, json: bool, output: &mut Output) -> Result<Exit, Failure> {
     let RevisionsReport { mut revisions, on_probation } = session.revisions()?;
-    // Nobody has noted that for a configuration from before the history.
+    // `ran` was never recorded for a configuration that is older than the history.
     if let Some(last) = revisions.last_mut().filter(|it| it.date == 0) {
         let status = session.status()?;
         last.ran |=

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// Tells the operator what the maintenance waits for. With `safe`, it waits here, so that it can
-/// still refuse.
+/// Prints the steps that the maintenance waits for. With `safe`, the command waits here, so that it
+/// can still refuse.
 pub(super) fn await_steps(
     session: &mut Session,
     command: &Command,

@@ -1,5 +1,6 @@
-//! One file per command, or per family of commands that are alike, and the files that only one
-//! command uses. What several commands need is in `steps`. Only `change` calls other commands.
+//! The commands. Each command or family of similar commands has a file, and so does code that only
+//! one command uses. Code that several commands share is in `steps`. Only `change` calls other
+//! commands.
 
 pub(crate) mod agents;
 pub(crate) mod alerts;

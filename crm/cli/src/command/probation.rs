@@ -10,7 +10,7 @@ use crm_core::model::{Cluster, Group};
 use crm_core::types::id::{Digest, GroupId};
 use std::time::{Duration, Instant};
 
-/// What a restart needs besides its starts.
+/// The time that a restart needs in addition to its starts.
 const TRIAL_AND_STOP: Duration = Duration::from_secs(30);
 
 const POLL: Duration = Duration::from_millis(100);

@@ -96,8 +96,7 @@ fn remove_stale_marks(call: &Call, group: Option<GroupId>) -> Result<String, Han
         }
         match check_all_resources(&view, &state, &node, &stale) {
             Ok(()) => {
-                let command =
-                    Command::LiftStaleMark { group: view.group.clone(), node, mark: mark };
+                let command = Command::LiftStaleMark { group: view.group.clone(), node, mark };
                 messages.push(commit(&mut client, command)?);
             }
             Err(error) => failure = Some(error),

@@ -20,7 +20,7 @@ const BITMAP_RATIO: u64 = 8 * 4096;
 pub(crate) struct Filesystem {
     pub(crate) kind: Kind,
     pub(crate) bytes: u64,
-    /// Tells this filesystem from any other after an interruption.
+    /// Identifies the filesystem after an interruption.
     pub(crate) uuid: String,
 }
 

@@ -15,7 +15,7 @@ use std::path::Path;
 const EXISTING_DATA: &str = "to keep its data, see docs/how-to/put-drbd-under-existing-data.md";
 const HANDLER: &str = "/usr/lib/crm/crm-fence-peer";
 
-/// What the operator has asked of this node.
+/// The operator's request for this node.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Wish {
     pub(crate) name: String,
@@ -149,7 +149,7 @@ impl Inspection {
             }
         }
 
-        // Its own message may quote a line with a shared secret.
+        // Do not print drbdadm's message: it may quote a line with a shared secret.
         if !drbd.faults.is_empty() && super::drbdadm(&["dump"]).is_err() {
             return Err("DRBD's configuration has errors; `crm drbd check` shows them".to_owned());
         }

@@ -1,4 +1,4 @@
-//! What one node does for `crm drbd create`.
+//! The steps of `crm drbd create` that run on each node.
 //!
 //! The filesystem is made on the first node's disk before DRBD knows that disk, and DRBD then
 //! copies every block. So no write ever waits for a peer, and both copies end up equal.

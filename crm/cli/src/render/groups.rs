@@ -78,7 +78,7 @@ fn rows(
     })
 }
 
-/// For the table; the problems above it have the details.
+/// A short text for the table. The problems above the table have the details.
 fn in_short(group: &GroupStatus, status: &Status, background: &Annotations) -> String {
     if let Some(copies) = other_copies(group, status) {
         return format!("another copy: {copies}");

@@ -1,4 +1,4 @@
-//! The links: what they lose, how long they take, and which deadtime they support.
+//! Renders the links: packet loss, latency, and the deadtime that each link supports.
 
 use super::table::table;
 use crate::output::{Output, Tone};

@@ -1,4 +1,5 @@
-//! One line for monitoring: what is wrong, and performance data, as the plug-ins of Nagios and Icinga print it.
+//! One line for monitoring, in the format of Nagios and Icinga plug-ins: the problems, and
+//! performance data.
 
 use crm_api::{ClusterProblem, Gravity, is_served};
 use crm_core::data::status::{NodeState, Status};

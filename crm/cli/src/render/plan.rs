@@ -1,4 +1,4 @@
-//! Draws a preview: what stops, starts and moves, in order, and for how long nobody serves it.
+//! Renders a preview: the stops, starts and moves in order, and the length of each outage.
 
 use crm_api::{StampedEvent, formatting};
 use crm_collections::SortedMap;
@@ -48,7 +48,7 @@ fn said(span: Span) -> String {
     formatting::lasting(Duration::from_micros(span.as_micros()))
 }
 
-/// One line about a group. `away` says how long its clients wait.
+/// Describes a group's change in one line. `away` is the time for which the clients wait.
 pub(crate) fn describe(change: &GroupChange, away: Option<String>) -> String {
     let [from, to] =
         [&change.from, &change.to].map(|node| node.as_ref().map_or("", NodeId::as_str));
@@ -104,7 +104,7 @@ pub(crate) fn draw_preview(preview: &Preview, pace: &Pace) -> String {
     text
 }
 
-/// What it takes to prove a node dead. A dry run begins after that.
+/// The time needed to prove a node dead. A dry run begins after the proof.
 pub(crate) struct Death {
     node: NodeId,
     budgets: Vec<GroupBudget>,

@@ -8,7 +8,7 @@ use crm_core::data::status::{GroupStatus, ManagedStatus, RoleAnswer, ServiceStat
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 
-/// One line for each node that is heard, below the groups.
+/// Renders one line for each reachable node, below the groups.
 pub(super) fn draw(status: &Status, output: &Output) -> String {
     let mut answers = Vec::new();
     let mut rows = Vec::new();
@@ -114,7 +114,7 @@ pub(crate) fn managed(service: &ServiceStatus) -> String {
     text
 }
 
-/// What is to be said beside the role.
+/// The remark that is printed beside the role.
 fn words(answer: &RoleAnswer) -> String {
     match (&answer.problem, &answer.role, &answer.lag) {
         (Some(problem), Some(_), _) => format!("not confirmed since: {problem}"),

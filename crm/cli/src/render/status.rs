@@ -1,4 +1,4 @@
-//! The picture of a cluster: its problems, who is there, and what runs where.
+//! Renders the status of a cluster: the problems, the nodes, and where each group runs.
 
 use super::groups;
 use super::table::table;

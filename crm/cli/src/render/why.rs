@@ -18,7 +18,7 @@ use crm_core::data::status::{
 use crm_core::types::id::NodeId;
 use std::time::Duration;
 
-/// What is left of a long reason where it is only mentioned.
+/// The length to which a long reason is cut where it is only mentioned.
 const MENTIONED_CHARS: usize = 100;
 
 pub(crate) fn draw(
@@ -31,7 +31,8 @@ pub(crate) fn draw(
     let short = |text: &str| mention(group, text);
     let state = GroupState::of(group, &snapshot.status);
     let problems = snapshot.problems();
-    // What this node has recorded since then is its own outage, not the group's.
+    // Since this node lost sight of the group, the history shows an outage of the node and not of
+    // the group.
     let is_out_of_sight = problems
         .iter()
         .any(|it| matches!(&it.kind, ProblemKind::GroupOutOfSight(all) if all.contains(&group.id)));
@@ -144,7 +145,8 @@ pub(crate) fn draw(
     text
 }
 
-/// Its own problems, and those of the cluster and of nodes that explain them.
+/// Whether the problem is the group's, or is a problem of the cluster or a node that explains the
+/// group's.
 fn concerns(problem: &ClusterProblem, group: &GroupStatus) -> bool {
     match problem.kind {
         ProblemKind::GroupStopped(_)
@@ -187,7 +189,7 @@ fn how_it_came(group: &GroupStatus, status: &Status, outages: &OutageLog) -> Str
         .or_else(|| decided.map(|reason| format!("it was placed on {owner}: {reason}")))
         .or_else(|| outages.of(&group.id).filter_map(arrival).last())
         .or_else(|| Some(format!("it was on {owner} before, and has no reason to move")));
-    // A further reason says what stands in the way of that move.
+    // Any further reason would be an obstacle to that move.
     let back = match group.reasons.0.as_slice() {
         [Reason::StaysAway { preferred }] if crm_api::is_safe_target(group, preferred) => {
             let command = format!("crm migrate {} {preferred}", group.id);
@@ -198,7 +200,7 @@ fn how_it_came(group: &GroupStatus, status: &Status, outages: &OutageLog) -> Str
     origin.into_iter().chain(back).fold(String::new(), |text, line| text + "  " + &line + "\n")
 }
 
-/// Of a group whose owner does not say what it does now.
+/// Describes a group whose owner does not report the current state.
 fn not_heard(owner: &NodeId, status: &Status) -> String {
     match status.nodes.iter().find(|node| node.id == *owner).map(|node| node.state) {
         Some(NodeState::Dead) => format!("down; {owner} ran it and is off"),
@@ -215,8 +217,9 @@ fn after_why(problem: &ClusterProblem) -> ClusterProblem {
     ClusterProblem { next: next.clone(), ..problem.clone() }
 }
 
-/// The status has the states of one node: this one if it owns the group or has no coordinator,
-/// and else the coordinator. They say nothing about a group that another node owns.
+/// The status contains the resource states of only one node: the local node if it owns the group or
+/// has no coordinator, otherwise the coordinator. These states do not apply to a group that another
+/// node owns.
 fn resources(group: &GroupStatus, snapshot: &Snapshot) -> String {
     let status = &snapshot.status;
     let is_local = group.owner == status.node || !status.complete;
@@ -294,7 +297,7 @@ fn word(phase: ResourcePhase) -> &'static str {
     }
 }
 
-/// A decision with its main reason, and below it the evidence, one node a line.
+/// Renders a decision with its main reason, followed by a line of evidence for each node.
 fn decision(decision: &Decision, verbose: bool) -> String {
     let mut text = if verbose { format!("version {}: ", decision.stamp) } else { String::new() };
     text += &decision.change;

@@ -1,4 +1,5 @@
-//! The picture of a witness: in which clusters it votes, and whom it hears there.
+//! Renders the status of a witness: the clusters in which it votes, and the reachable nodes of
+//! each.
 
 use super::table::table;
 use crate::output::{Output, Tone};
@@ -53,7 +54,7 @@ pub(crate) fn draw(report: &WitnessReport, output: &Output) -> String {
     text
 }
 
-/// What the operator has to repair on the witness's machine.
+/// The fault that the operator must fix on the witness's machine.
 pub(crate) fn problem(cluster: &WitnessCluster) -> Option<String> {
     let divergence = has_diverged(cluster).then(|| {
         format!(

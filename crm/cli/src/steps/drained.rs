@@ -1,5 +1,5 @@
-//! Says before a move what keeps it from sparing the clients, and afterwards how many connections
-//! it has cut.
+//! Reports on the drain of a move: beforehand, why clients cannot be spared; afterwards, how many
+//! connections were cut.
 
 use super::script_result::PreviewResult;
 use crate::daemon_client::Session;

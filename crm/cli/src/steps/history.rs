@@ -6,7 +6,8 @@ use crate::render::plan::Pace;
 use crm_api::{ApiError, Client, Refusal, StampedEvent, Stream};
 use crm_core::data::preview::{Impact, Preview};
 
-/// Streams the cluster's history. An older daemon has none, so fall back to its own events since it started.
+/// Streams the cluster's history. An older daemon has no history, so fall back to that daemon's
+/// events since its start.
 pub(crate) fn history(
     place: &NodePaths,
     since: Option<u64>,

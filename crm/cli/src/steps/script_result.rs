@@ -9,7 +9,7 @@ use crm_core::data::preview::{GroupChange, ServiceChange};
 use crm_core::types::id::{GroupId, NodeId};
 use serde::Serialize;
 
-/// What a command found and did, filled in as far as it got.
+/// The findings and changes of a command, as far as the command got.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct ScriptResult {
     /// Something changes, or would change.
@@ -51,9 +51,9 @@ pub(crate) struct ChangeLine {
 #[derive(Debug, Serialize)]
 pub(crate) struct Move {
     pub(crate) group: GroupId,
-    /// `None`: no other node can run it.
+    /// `None` if no other node can run the group.
     pub(crate) to: Option<NodeId>,
-    /// It moves only after `crm confirm-dead`.
+    /// The group moves only after `crm confirm-dead`.
     pub(crate) needs_confirmation: bool,
 }
 

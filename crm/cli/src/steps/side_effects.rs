@@ -1,4 +1,5 @@
-//! Finds in a preview what a command takes down beyond what it names, and says so first (I12).
+//! Finds the groups that a command would take down without naming them, and warns about these
+//! before the command runs (I12).
 
 use super::confirm::confirm_blocked_stop;
 use super::history::pace;
@@ -15,7 +16,7 @@ use crm_core::data::preview::{GroupChange, Impact, Preview, Scenario};
 use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
 
-/// What the operator has asked to happen to a group.
+/// The effect on a group that the operator has requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
     Nothing,

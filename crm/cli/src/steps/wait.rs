@@ -15,12 +15,12 @@ use std::time::{Duration, Instant};
 const FIRST_LOOK: Duration = Duration::from_millis(5);
 const LAST_LOOK: Duration = Duration::from_millis(250);
 
-/// What a look at the status says of a change.
+/// The progress of a change, according to one status query.
 pub(crate) enum Progress {
     Done,
-    /// Not yet, and what is missing.
+    /// The change is not complete. Holds the step that is missing.
     Waiting(String),
-    /// It will not happen by itself.
+    /// The change will not complete without the operator.
     Failed(String),
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn wait(
                 );
                 return Err(Failure::new(Exit::TimedOut, reason, hint));
             }
-            // What is waited for, before anything changes.
+            // Print the missing step once, before anything changes.
             Progress::Waiting(missing) if first => say(format!("  {missing}")),
             Progress::Waiting(_) => {}
         }
@@ -68,7 +68,7 @@ pub(crate) fn wait(
     }
 }
 
-/// One group in a few words.
+/// Describes a group's place in a few words.
 fn place_of(group: &GroupStatus) -> String {
     match &group.owner {
         Some(owner) if group.phase == GroupPhase::Stopped && !group.ending => {

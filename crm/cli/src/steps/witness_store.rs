@@ -6,7 +6,7 @@ use crm_core::data::witness_store::{StoreFailure, StoreFault};
 use crm_core::model::Cluster;
 use std::fmt;
 
-/// What this machine has found out about the store.
+/// The result of this machine's check of the store.
 pub(crate) struct StoreCheck {
     location: String,
     failure: Option<StoreFailure>,

@@ -148,7 +148,7 @@ impl Reader<'_> {
 
     fn http_probe(&mut self, section: &Section<'_>, entry: &Entry) -> Option<HttpProbe> {
         let url = self.filled(entry, "a URL")?;
-        // It may contain a password or a token.
+        // The URL may contain a password or a token.
         if url.contains(['@', '?']) {
             self.findings.hide(&entry.value.at);
         }

@@ -88,7 +88,7 @@ mod tests {
         newest.map(|newest| (newest.what, newest.minor))
     }
 
-    /// What the first release knows of each part; never changed.
+    /// The keys that the first release knows in each part. Never change this list.
     const FIRST: &[(&str, &str)] = &[
         (
             "top",

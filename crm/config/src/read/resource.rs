@@ -1,4 +1,4 @@
-//! One resource: `- vip: 192.0.2.7/24`, `- filesystem: {device: …}`, `- systemd:nginx`.
+//! Reads a resource: `- vip: 192.0.2.7/24`, `- filesystem: {device: …}`, `- systemd:nginx`.
 
 use super::Reader;
 use super::checks::is_health_check;

@@ -59,8 +59,8 @@ impl Reader<'_> {
         if free(heartbeat::KEEPALIVE) {
             let warned = Some(timing.warntime).filter(|_| !free(heartbeat::WARNTIME));
             refused |= warned.unwrap_or(timing.deadtime).min(timing.deadtime) <= timing.keepalive;
-            // Only where earlier releases refused the text or warned, so that other texts keep
-            // their meaning.
+            // Adjust the times only where earlier releases refused the text or warned, so that all
+            // other texts keep their meaning.
             if timing.deadtime < timing.keepalive * 3
                 || warned.is_some_and(|span| span <= timing.keepalive)
             {

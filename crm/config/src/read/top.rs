@@ -1,4 +1,4 @@
-//! The whole file: its top-level keys.
+//! Reads the top-level keys of the file.
 
 use super::Reader;
 use super::section::Section;

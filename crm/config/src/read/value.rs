@@ -224,7 +224,7 @@ impl Reader<'_> {
         Some(items.len())
     }
 
-    /// One of a few words.
+    /// Reads a value that must be one of the words in `choices`.
     pub(crate) fn choice<T: Copy>(&mut self, entry: &Entry, choices: &[(&str, T)]) -> Option<T> {
         let words: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
         let expected = format!("one of `{}`", words.join("`, `"));

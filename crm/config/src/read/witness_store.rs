@@ -136,7 +136,7 @@ impl Reader<'_> {
     }
 }
 
-/// What is wrong with the URL of a store.
+/// Describes the fault of a store's URL, if there is any.
 fn url_fault(url: &str, has_path: bool) -> Option<&'static str> {
     let Some(rest) = url.strip_prefix("https://").or(url.strip_prefix("http://")) else {
         return Some("expected a URL that begins with `https://` or `http://`");

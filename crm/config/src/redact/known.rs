@@ -24,7 +24,7 @@ const PASSWORD_OPTIONS: [(&str, &str); 4] = [
     ("redis-cli valkey-cli", "-a"),
     ("snmpget snmpset snmpwalk", "-c"),
 ];
-/// These take a password only without a space after `-p`.
+/// These programs take a password only without a space after `-p`.
 const MYSQL_CLIENTS: &str = "mariadb mariadb-admin mariadb-dump mysql mysqladmin mysqldump";
 const TOKEN_BYTES_MIN: usize = 6;
 const WORD_LETTERS_MAX: usize = 12;

@@ -31,7 +31,7 @@ pub struct Redacted {
     pub text: String,
     /// The known secrets.
     pub secrets: Vec<String>,
-    /// What the broad rule has removed, so that it can be removed from messages too.
+    /// The values that the broad rule has removed, so that messages can be masked too.
     pub hidden: Vec<String>,
 }
 

@@ -4,7 +4,7 @@ use crm_collections::{SortedMap, SortedSet};
 use std::ops::Range;
 
 pub(super) const BLANK: &str = "***";
-/// A shorter value is replaced only as a whole word, because it occurs inside too many others.
+/// A shorter value is replaced only as a whole word, because it occurs inside too many other words.
 const WHOLE_WORD_BELOW: usize = 4;
 /// A message may have been cut off inside a value. A remainder of this length is replaced too.
 const REMAINDER_BYTES_MIN: usize = 8;

@@ -4,7 +4,7 @@ use super::known::{is_in, names_secret};
 use super::redactor::BLANK;
 use std::net::{IpAddr, SocketAddr};
 
-/// A shorter value is not looked for in other texts, because it occurs there by chance.
+/// A shorter value is not searched for in other texts, because it may occur there by chance.
 const SEARCHED_BYTES_MIN: usize = 4;
 const ORDINARY_LETTERS_MAX: usize = 11;
 
@@ -18,7 +18,8 @@ const PLAIN: &str = "address agent asynchronous avoids bind_address clients clus
 const COMMANDS: &str = "after_start before_stop check command copy_command events observe on_fault \
     on_drain on_stale on_standby process ready update";
 const ARGUMENTS: &str = "args directories endpoints environment expect hba http options url";
-/// Words of crm's own messages. They are not looked for in other texts, even if a program is given one.
+/// Words that occur in crm's messages. These words are not masked in other texts, even if a
+/// program gets one as an argument.
 const VOCABULARY: &str = "check cluster coordinator down error exit failed fence file group link monitor node none \
     primary restart root running service standby start status stop stopped witness";
 
@@ -100,7 +101,8 @@ impl Hidden {
         Some(format!("{scheme}://{login}{host}{path}"))
     }
 
-    /// An ordinary word, such as `start`, is looked for only if it is assigned to an option or a variable.
+    /// An ordinary word, such as `start`, is masked in other texts only if it is the value of an
+    /// option or a variable.
     fn hide(&mut self, value: &str, is_assigned: bool) -> String {
         if is_assigned || !is_ordinary_word(value.trim_end_matches([':', ',', '.'])) {
             self.note(value);

@@ -6,7 +6,7 @@ use crate::failover_budget::keeps_quorum;
 use crm_core::model::{Cluster, Group, Resource};
 use crm_metadata::parse_boolean;
 
-/// What is wrong, and what to do.
+/// A fault, and advice on how to fix it.
 type Obstacle = (String, &'static str);
 
 impl Rulebook<'_> {
@@ -77,7 +77,7 @@ fn is_other_storage(resource: &Resource) -> bool {
         && !resource.params.get("device").is_some_and(is_harmless)
 }
 
-/// Such a group would either hold this one back, or run on without it.
+/// A tied group would either delay this group, or keep running without it.
 fn of_ties(cluster: &Cluster, group: &Group) -> Option<Obstacle> {
     let is_tied = |other: &&Group| {
         group.runs_with.contains(&other.id)

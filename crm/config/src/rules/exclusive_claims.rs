@@ -89,7 +89,7 @@ impl Rulebook<'_> {
             };
             self.conflict(earlier, &claimant);
             if is_whole_resource {
-                // Its other claims would only repeat the message.
+                // The resource's other claims would only repeat the message.
                 break;
             }
         }

@@ -11,8 +11,8 @@ use crm_core::types::id::NodeId;
 const ADDRESS: [&str; 2] = ["ip", "ipaddr"];
 /// The same for the outlet, blade or virtual machine.
 const PLUG: [&str; 2] = ["plug", "port"];
-/// These only say how to log in or how long to wait. Any other parameter may select a machine, as `ipport`, `systems_uri`
-/// and `switch` do.
+/// Parameters that only concern the login or a timeout. Any other parameter may select a machine,
+/// as `ipport`, `systems_uri` and `switch` do.
 const ACCESS: [&str; 20] = [
     "username",
     "login",
@@ -35,10 +35,10 @@ const ACCESS: [&str; 20] = [
     "ssl_insecure",
     "verbose",
 ];
-/// Ports that agents use unless they are told another one.
+/// The default ports of fence agents.
 const USUAL_PORTS: [&str; 6] = ["22", "23", "80", "161", "443", "623"];
 
-/// What a device switches, as far as its parameters show.
+/// The target that a fencing device switches, as far as the parameters show.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Switch {
     address: Option<String>,
@@ -97,7 +97,7 @@ impl Rulebook<'_> {
                 for switch in
                     switches(device).into_iter().filter(|it| is_global || it.address.is_some())
                 {
-                    // Without an address, only the agent says which device is meant.
+                    // Without an address, only the agent identifies the device.
                     let agent = switch.address.is_none().then_some(device.agent.as_str());
                     let key = (agent, switch.clone());
                     let (owner, first) = owners.entry(key).or_insert((node, path.clone()));

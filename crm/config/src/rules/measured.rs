@@ -45,7 +45,7 @@ pub struct Mismatch {
 pub struct UnfitWatchdog {
     pub device: String,
     pub reason: String,
-    /// What to do about it.
+    /// Advice for the operator.
     pub instead: &'static str,
 }
 
@@ -53,12 +53,12 @@ pub struct UnfitWatchdog {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartedAtBoot {
     pub group: GroupId,
-    /// Its place in the group.
+    /// The index of the resource in its group.
     pub resource: usize,
     pub by: BootEntry,
 }
 
-/// What starts a resource at boot.
+/// The entry that starts a resource at boot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootEntry {
     /// The name of an enabled systemd unit.

@@ -58,7 +58,7 @@ impl Rulebook<'_> {
         let help = if self.cluster.services.iter().any(|service| service.id.as_str() == need) {
             format!("this service has roles: write `follow: {need} primary`")
         } else if is_defined("checks") || is_defined("services") {
-            // Its definition is invalid, which has been reported.
+            // The need's definition is invalid, and that error has already been reported.
             return;
         } else if is_defined("groups") {
             "it is a group: name it in `runs_with` and `starts_after`".to_owned()

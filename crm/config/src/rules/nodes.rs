@@ -174,7 +174,7 @@ impl Rulebook<'_> {
             .help("name a router or another machine outside the cluster");
     }
 
-    /// Whether two voters fence each other in a tie, and nothing tells them which one still has its
+    /// Whether two voters fence each other in a tie, with no check of which voter still has its
     /// network.
     fn lacks_a_tiebreak(&self) -> bool {
         let cluster = &self.cluster;

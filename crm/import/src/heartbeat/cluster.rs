@@ -9,7 +9,7 @@ use crate::names::{Names, valid_name};
 use crate::{File, ImportError, Known};
 use std::collections::HashSet;
 
-/// What `ha.cf` says about every group.
+/// The settings of `ha.cf` that apply to every group.
 pub(super) struct Policy {
     pub(super) nodes: Vec<String>,
     /// Where the nodes are named.

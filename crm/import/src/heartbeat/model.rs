@@ -1,4 +1,4 @@
-//! What the files of Heartbeat say.
+//! The parsed content of Heartbeat's files.
 
 use crate::finding::{Finding, Origin};
 use crate::ledger::Token;
@@ -6,7 +6,7 @@ use crate::ledger::Token;
 /// One line of `ha.cf`.
 #[derive(Clone, Debug)]
 pub(super) struct Directive {
-    /// Its origin is the whole line.
+    /// The origin of this token is the whole line.
     pub(super) name: Token,
     pub(super) args: Vec<Token>,
 }
@@ -23,7 +23,7 @@ pub(super) struct Line {
 /// `script::first::second`
 #[derive(Clone, Debug)]
 pub(super) struct Script {
-    /// Its origin is the whole word.
+    /// The origin of this token is the whole word.
     pub(super) name: Token,
     pub(super) args: Vec<Token>,
 }

@@ -22,7 +22,7 @@ pub(super) fn directives(file: &File, ledger: &Ledger) -> Result<Vec<Directive>,
             !matches!(first.as_str(), "respawn" | "failfast" | "stonith_host" | "apiauth");
         let words = rest.split(|letter: char| letter.is_whitespace() || is_list && letter == ',');
         let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
-        // One of a device's parameters is its password.
+        // Hide a fencing device's parameters, because they include the password.
         let shown = if first.starts_with("stonith_") { words.len().min(3) } else { words.len() };
         let hidden = if shown < words.len() { " …" } else { "" };
         let at = Origin::new(&name, line, &format!("{first} {}{hidden}", words[..shown].join(" ")));
@@ -117,7 +117,7 @@ fn words(file: &File) -> Vec<Word<'_>> {
 }
 
 fn script(word: &str, at: Origin, ledger: &Ledger) -> Script {
-    // An IPv6 address has `::` of its own.
+    // Do not split an IPv6 address, which can contain `::` too.
     let (name, rest) = word.split_once("::").filter(|_| !is_address(word)).unwrap_or((word, ""));
     let args: Vec<&str> = match name.starts_with("IP") && is_address(rest) {
         true => vec![rest],

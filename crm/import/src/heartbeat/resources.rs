@@ -56,7 +56,7 @@ pub(super) fn translate(
     }
 }
 
-/// What a group could be called: its service, or its volume.
+/// Candidates for the group's name: the names of its service or its volume.
 fn wishes(line: &Line) -> Vec<&str> {
     let mut scripts = line.resources.iter().map(|script| script.name.peek());
     let service = scripts
@@ -65,7 +65,7 @@ fn wishes(line: &Line) -> Vec<&str> {
     service.into_iter().chain(volume.and_then(|it| it.args.first()).map(Token::peek)).collect()
 }
 
-/// Adds what one word of the line stands for.
+/// Adds the resources that one word of the line stands for.
 fn add(script: &Script, line: &Line, machine: &Machine<'_>, group: &mut Group) {
     let (name, at) = (script.name.take(), script.name.at());
     let first = || script.args.first().map(Token::take);
@@ -217,7 +217,7 @@ fn wrapper(script: &Script, parameters: &[&str], stateless: bool) -> Resource {
 /// The administrator's own script, or one from `/etc/init.d`. Heartbeat looks in `resource.d` first.
 fn own_script(script: &Script, known: &Known) -> Resource {
     let (name, at) = (script.name.peek().to_owned(), script.whole());
-    // Heartbeat ships scripts of its own, so its directory is never empty.
+    // Heartbeat ships some scripts, so its script directory is never empty.
     let is_sure = !known.heartbeat_scripts.is_empty() || known.init_scripts.contains(&name);
     // Init scripts take no arguments, and `heartbeat:` looks in both places.
     let is_own = known.heartbeat_scripts.contains(&name) || !is_sure && !script.args.is_empty();

@@ -46,7 +46,8 @@ fn is_for_the_balancer(global: &str) -> bool {
         && (names.contains(&global) || starts.iter().any(|start| global.starts_with(start)))
 }
 
-/// Adds the service and its files. Returns its name if every node runs it, so that the groups can need it.
+/// Adds the service and its files. Returns the name if every node runs the service, so that the
+/// groups can list it in `needs`.
 pub(super) fn translate(
     machines: &[Machine],
     nodes: &[String],

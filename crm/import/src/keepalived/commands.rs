@@ -31,14 +31,14 @@ impl Command {
     }
 }
 
-/// The user of all these commands, if they have the same one; otherwise root.
+/// The user that all these commands share; root if their users differ.
 pub(super) fn common_user<'c>(commands: impl IntoIterator<Item = &'c Command>) -> Option<&'c str> {
     let mut users = commands.into_iter().map(|command| command.user.as_deref());
     let first = users.next()??;
     users.all(|user| user == Some(first)).then_some(first)
 }
 
-/// The commands one after the other; it is empty if there are none.
+/// Joins the commands so that they run in order. The result is empty if there are no commands.
 pub(super) fn sequence(commands: &[Command], user: Option<&str>) -> String {
     commands.iter().map(|command| command.under(user)).collect::<Vec<_>>().join("; ")
 }

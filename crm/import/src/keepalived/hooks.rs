@@ -74,7 +74,7 @@ fn scripts(unit: &Unit, state: State) -> Vec<Command> {
         .collect()
 }
 
-/// `after_start` may run twice, so it removes the routes too, before it adds them.
+/// `after_start` may run twice, so it removes the routes before adding them.
 fn route_commands(unit: &Unit, adds: bool) -> Vec<Command> {
     let routes = || unit.instances.iter().flat_map(|instance| &instance.routes);
     let added = routes().filter(|_| adds).map(|route| &route.add);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub(super) enum Host {
     Named(String),
-    /// None of those that the file names.
+    /// A host that the file does not name.
     Unnamed,
     /// Any of them, so conditional lines cannot be used.
     Unknown,
@@ -33,7 +33,7 @@ pub(super) struct Text {
 
 struct Definition {
     value: String,
-    /// Its position, until a line uses it.
+    /// The position of the definition, until a line uses it.
     unused: Option<Origin>,
 }
 
@@ -57,7 +57,7 @@ struct Place<'a> {
     depth: usize,
 }
 
-/// `words` counts those of the whole import, which are limited.
+/// `words` counts the words of the whole import, because their number is limited.
 pub(super) fn expand(
     file: &File,
     input: usize,

@@ -1,4 +1,5 @@
-//! What one machine's `keepalived.conf` means, with keepalived's defaults and corrections applied.
+//! The meaning of one machine's `keepalived.conf`, with keepalived's defaults and corrections
+//! applied.
 
 use super::commands::Command;
 use crate::finding::{Finding, Origin};
@@ -11,7 +12,7 @@ pub(super) const USUAL_PRIORITY: i32 = 100;
 
 #[derive(Debug)]
 pub(super) struct Machine {
-    /// Its name in `@HOST` conditions.
+    /// The machine's name in `@HOST` conditions.
     pub(super) host: Option<String>,
     pub(super) router_id: Option<(String, Origin)>,
     /// The recipients of mail about changes of state.
@@ -23,12 +24,12 @@ pub(super) struct Machine {
     pub(super) balancer: Option<(String, Origin)>,
 }
 
-/// What moves as a whole: a sync group, or an instance outside of one.
+/// The unit of failover: a sync group, or an instance that is in no sync group.
 #[derive(Debug)]
 pub(super) struct Unit {
     pub(super) name: String,
     pub(super) at: Origin,
-    /// That of its first instance.
+    /// The election settings of the first instance.
     pub(super) election: Election,
     pub(super) instances: Vec<Instance>,
     pub(super) tracked: Vec<Tracked>,
@@ -122,7 +123,7 @@ pub(super) enum State {
 pub(super) struct Notify {
     pub(super) state: State,
     pub(super) command: Command,
-    /// It gets the priority as a last argument.
+    /// The script gets the priority as its last argument.
     pub(super) has_priority: bool,
     pub(super) at: Origin,
 }

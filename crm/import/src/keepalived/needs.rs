@@ -1,4 +1,4 @@
-//! What a unit tracks, as `checks` and `needs`.
+//! Translates the objects that a unit tracks into `checks` and `needs`.
 //!
 //! Without a weight, a failure is a fault: the machine gives the addresses up, even if it is the last one. That is `on_need_failure: stop`. With a
 //! weight, the addresses move only if another machine then has a higher priority and preempts. That is `stay`, if the numbers make it happen.
@@ -20,7 +20,7 @@ pub(super) struct Checks<'a> {
     pub(super) known: HashMap<(String, String), String>,
 }
 
-/// One thing that is tracked, on each node that tracks it.
+/// A tracked object, with one entry for each node; `None` if the node does not track it.
 type Row<'m> = Vec<Option<&'m Tracked>>;
 
 /// Whether a failure on the master moves the addresses.
@@ -124,7 +124,7 @@ pub(super) fn translate(
     !weighted.is_empty()
 }
 
-/// What the weighted needs of a group cannot express.
+/// Reports the behaviour that a group's weighted needs cannot express.
 fn differences(
     faults: &[&Tracked],
     weighted: &[&Tracked],

@@ -8,7 +8,7 @@ use crate::names::{Names, valid_name};
 use crate::{File, ImportError, Known, addresses};
 use std::net::IpAddr;
 
-/// What `router_id` says in every example.
+/// The `router_id` of every example configuration.
 const EXAMPLE: &str = "LVS_DEVEL";
 const NODES_MAX: usize = 32;
 const LINKS_MAX: usize = 8;

@@ -7,9 +7,9 @@ use std::collections::HashMap;
 /// A unit, as each machine has it.
 #[derive(Debug)]
 pub(super) struct Shared<'m> {
-    /// That of the first machine that has it.
+    /// The unit as the first machine that has it defines it.
     pub(super) unit: &'m Unit,
-    /// By machine, for those whose file was read.
+    /// The unit on each machine whose file was read.
     pub(super) sides: Vec<Option<&'m Unit>>,
 }
 
@@ -26,7 +26,8 @@ impl<'m> Shared<'m> {
     }
 }
 
-/// What identifies a unit. A `virtual_router_id` alone does not, because each network has its own.
+/// The identity of a unit. A `virtual_router_id` alone is not enough, because each network assigns
+/// these ids separately.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Key<'m> {
     Address(&'m str),

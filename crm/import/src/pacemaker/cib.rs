@@ -16,7 +16,7 @@ pub(super) struct Cib<'a> {
     pub(super) operation_defaults: Pairs<'a>,
     /// By id, so that the order of the file does not matter.
     pub(super) items: Vec<Item<'a>>,
-    /// What each id of a resource names.
+    /// The target of each resource id.
     pub(super) targets: HashMap<&'a str, Target>,
     /// The resources that a tag or a template stands for in a constraint.
     pub(super) tags: HashMap<&'a str, Vec<&'a str>>,
@@ -59,7 +59,7 @@ pub(super) struct Target {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Part {
     Whole,
-    /// By its position in `members`.
+    /// An index into `members`.
     Member(usize),
     Device,
 }
@@ -257,7 +257,8 @@ impl<'a> Item<'a> {
         })
     }
 
-    /// A plain clone that runs like its child: it has one copy, or gets only one here.
+    /// Whether this is a plain clone that runs like its child, because the clone has only one copy
+    /// or is imported with only one.
     pub(super) fn is_single_copy(&self) -> bool {
         let is_one = self.meta.peek("clone-max").is_some_and(|pair| pair.value == "1");
         self.is_clone() && (is_one || self.is_shared_address()) && !self.is_promotable()

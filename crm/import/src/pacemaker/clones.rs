@@ -24,7 +24,7 @@ pub(super) const OPTIONS: [&str; 7] = [
     "notify",
     "ordered",
 ];
-/// Options of a resource that say when it moves.
+/// The options that control when a resource moves.
 pub(super) const GROUP_OPTIONS: [&str; 5] =
     ["resource-stickiness", "priority", "migration-threshold", "failure-timeout", "requires"];
 
@@ -136,7 +136,7 @@ pub(super) fn restricted_to(cib: &Cib<'_>, allowed: &[bool]) -> Option<Vec<Strin
     allowed.contains(&false).then(|| nodes.map(|(node, _)| node.name.to_owned()).collect())
 }
 
-/// Whether other resources may keep their data on this one.
+/// Whether other resources may keep their data on this primitive.
 pub(super) fn is_storage(primitive: &Primitive<'_>) -> bool {
     primitive.is_ocf(&STORAGE) || primitive.kind.ends_with(".mount")
 }

@@ -128,7 +128,7 @@ fn section_of(element: &Element) -> Option<&'static str> {
         "cluster_property_set" => "crm_config",
         "alert" => "alerts",
         "tag" => "tags",
-        // An `xml` statement does not say which defaults it holds.
+        // An `xml` statement does not name the kind of its defaults.
         "meta_attributes" if element.children.iter().any(is_of_operations) => "op_defaults",
         "meta_attributes" => "rsc_defaults",
         _ => return None,

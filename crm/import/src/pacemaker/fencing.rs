@@ -234,7 +234,7 @@ fn levels_without_topology(cib: &Cib<'_>, devices: &mut [Stonith<'_>], levels: &
     }
 }
 
-/// Those of the `free` nodes that a device can fence.
+/// Selects the `free` nodes that a device can fence.
 fn targets(
     cib: &Cib<'_>,
     device: &mut Stonith<'_>,
@@ -261,7 +261,8 @@ fn targets(
     if device.listed.is_some() || in_topology {
         return listed;
     }
-    // The device of one machine is usually named after it, or banned from it.
+    // A device for a single machine is usually named after that machine, or banned from running
+    // there.
     let id = device.id.to_lowercase();
     let is_named = |node: &usize| {
         let name = cib.nodes[*node].name.to_lowercase();

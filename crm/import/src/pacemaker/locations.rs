@@ -31,7 +31,7 @@ impl Role {
     }
 }
 
-/// One constraint, or one of its rules.
+/// A location constraint, or one rule of such a constraint.
 struct Location {
     at: Origin,
     effect: Effect,
@@ -42,7 +42,7 @@ enum Effect {
     Nodes(Vec<Option<i64>>),
     /// A score for each state of a sensor.
     Sensed(usize, Vec<Option<i64>>),
-    /// It keeps the resource off nodes that cannot be determined.
+    /// The constraint bans the resource from nodes that cannot be determined.
     UnknownBan,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Locations<'a> {
     nodes: usize,
 }
 
-/// What the location constraints say of one item.
+/// The scores that the location constraints give to one item.
 pub(super) struct Scores {
     pub(super) nodes: Vec<i64>,
     pub(super) allowed: Vec<bool>,
@@ -67,7 +67,7 @@ pub(super) struct Scores {
     pub(super) dislike: Option<Origin>,
     /// A member of a group has scores of its own.
     pub(super) of_member: bool,
-    /// It is colocated with a group that is itself colocated with another resource.
+    /// The item is colocated with a group, and that group with another resource.
     pub(super) through_group: bool,
     /// Why it may run nowhere.
     pub(super) lost: Option<Finding>,
@@ -123,7 +123,8 @@ impl<'a> Locations<'a> {
         Ok(Locations { by_resource, opt_in, exclusive, nodes: cib.nodes.len() })
     }
 
-    /// The scores of these members of an item. With `promoted`, they are those of its promoted role.
+    /// Computes the scores of these members of an item. With `promoted`, the scores are for the
+    /// promoted role.
     pub(super) fn scores(
         &self,
         item: &Item<'_>,

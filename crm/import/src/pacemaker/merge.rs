@@ -1,4 +1,4 @@
-//! Joins a unit and its base to one group, where a group says what their constraints said.
+//! Merges a unit and its base into one group, if a group has the same meaning as their constraints.
 
 use super::pairs::sum;
 use super::units::Unit;
@@ -7,7 +7,7 @@ use crm_collections::SortedSet;
 
 /// Returns for each unit the one that holds its resources now.
 pub(super) fn merge(units: &mut [Unit]) -> Vec<usize> {
-    // For each unit, those that are colocated with it or start after it.
+    // For each unit, the units that are colocated with it or start after it.
     let mut users = vec![SortedSet::new(); units.len()];
     for (index, unit) in units.iter().enumerate() {
         unit.together

@@ -16,7 +16,7 @@ const ACTIONS: [(&str, &[&str]); 3] =
 const ONE_LEVEL: &str = "only the most frequent monitor of an OCF agent keeps its check level";
 const ALWAYS_RECOVERED: &str = "every copy is monitored, and one that fails is restarted, or replaced as the primary; its node stays in service";
 
-/// What a primitive becomes. Each reacts to failures in its own way.
+/// The form into which a primitive is imported. Each form reacts differently to failures.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     Group,

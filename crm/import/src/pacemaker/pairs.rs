@@ -86,7 +86,7 @@ impl Pair<'_> {
 }
 
 impl<'a> Pairs<'a> {
-    /// These pairs, and then the `defaults`.
+    /// Appends `defaults` after these pairs.
     pub(super) fn or(mut self, defaults: &Pairs<'a>) -> Pairs<'a> {
         self.pairs.extend(&defaults.pairs);
         self.skipped = self.skipped.or(defaults.skipped);

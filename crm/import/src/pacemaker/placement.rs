@@ -10,7 +10,7 @@ use crate::draft::Setting;
 use crate::finding::{Finding, Origin};
 use std::cmp::Reverse;
 
-/// What one node is worth to a set of colocated units.
+/// The value of one node for a set of colocated units.
 #[derive(Clone, Copy, Default)]
 struct Worth {
     /// How many of the units can run there.
@@ -72,7 +72,7 @@ pub(super) fn settings(
     settings
 }
 
-/// For each unit, the nodes that it and all its bases allow.
+/// For each unit, the nodes that the unit and all of its bases allow.
 fn possible(units: &[Unit], dependents: &[Vec<usize>], nodes: usize) -> Vec<Vec<bool>> {
     let mut possible: Vec<Vec<bool>> =
         units.iter().map(|unit| unit.scores.allowed.clone()).collect();

@@ -62,7 +62,7 @@ fn recovery_options(primitive: &Primitive<'_>, name: &str, notes: &mut Vec<Findi
     }
 }
 
-/// Adds what the clone's options and locations say.
+/// Applies the clone's options and location constraints.
 pub(super) fn placed<'a>(
     cib: &Cib<'a>,
     item: &Item<'a>,

@@ -10,10 +10,10 @@ use crate::finding::Finding;
 use crate::yaml::Value;
 use crm_config::ocf_agents::{INSTANCE, replacement};
 
-/// What crmsh prints in place of a password.
+/// The text that crmsh prints in place of a password.
 const HIDDEN: &str = "******";
 
-/// Agents that only publish what they see, so that the rest of their group runs without them.
+/// Agents that only publish observations. The rest of the group can run without such an agent.
 const OBSERVERS: [&str; 5] = ["ethmonitor", "ping", "pingd", "ClusterMon", "SysInfo"];
 
 pub(super) fn translate(cib: &Cib<'_>, primitive: &Primitive<'_>, form: Form) -> Resource {
@@ -106,7 +106,7 @@ fn agent(primitive: &Primitive<'_>, params: &[(String, String)]) -> Resource {
             unit
         }
         "heartbeat" => {
-            // Its parameters are called 1, 2, …
+            // The parameters of such an agent are named 1, 2, …
             let mut params = params.to_vec();
             params.sort_by_key(|(name, _)| name.parse::<u32>().unwrap_or(u32::MAX));
             let args: Vec<String> = params.into_iter().map(|(_, value)| value).collect();

@@ -22,7 +22,7 @@ pub(super) struct Sensor {
 
 pub(super) enum Source {
     Check {
-        /// It passes if one host answers.
+        /// A check that passes if any host answers.
         any: Box<Named>,
         /// One check for each host, if there are several.
         each: Vec<Named>,

@@ -11,12 +11,13 @@ use crate::finding::{Finding, Origin};
 use crate::names::{Names, valid_name};
 use crm_collections::{SortedMap, SortedSet};
 
-/// What has become of a top-level resource.
+/// The result of importing a top-level resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// By its position in the units.
+    /// An index into the units.
     Unit(usize),
-    /// By its position in the draft's services. A cloned group has one for each member, and this is the last.
+    /// An index into the draft's services. A cloned group has a service for each member, and the
+    /// index is that of the last.
     Everywhere(usize),
     Managed(usize),
     /// `restricted`: the clone did not run on all nodes.
@@ -38,9 +39,9 @@ pub(super) struct Unit {
     pub(super) resources: Vec<Resource>,
     pub(super) notes: Vec<Finding>,
     pub(super) gone: Option<Finding>,
-    /// It was a group in the CIB.
+    /// The unit was a group in the CIB.
     pub(super) is_group: bool,
-    /// It is nothing but the promoted role of DRBD.
+    /// The unit consists only of DRBD's promoted role.
     pub(super) is_drbd: bool,
     pub(super) scores: Scores,
     /// The sum over its resources.
@@ -64,7 +65,7 @@ pub(super) struct Unit {
 pub(super) struct Follow {
     pub(super) service: String,
     pub(super) role: &'static str,
-    /// It joins the primary while there is no standby.
+    /// The follower runs with the primary while there is no standby.
     pub(super) otherwise: bool,
     pub(super) at: Origin,
 }

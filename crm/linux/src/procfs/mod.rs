@@ -96,7 +96,8 @@ pub fn living() -> Result<Vec<Stat>, Unreadable> {
     living_except(|_, _| false)
 }
 
-/// As [`living`], without those that `skip` recognises by their pid and the inode of `/proc/PID`.
+/// Like [`living`], but omits the processes that `skip` recognises by the pid and the inode of
+/// `/proc/PID`.
 pub fn living_except(skip: impl Fn(i32, u64) -> bool) -> Result<Vec<Stat>, Unreadable> {
     let mut found = Vec::new();
     for (pid, _) in pids_and_inodes()?.into_iter().filter(|(pid, inode)| !skip(*pid, *inode)) {

@@ -16,7 +16,8 @@ pub struct Stat {
     pub parent: i32,
     pub group: i32,
     pub session: i32,
-    /// It has begun to exit. That can take long: it loses its memory first, and its files later.
+    /// The process has begun to exit. This can take long: the memory is released first, and the
+    /// files later.
     pub exiting: bool,
     pub threads: i64,
     /// Clock ticks between the boot and its start.

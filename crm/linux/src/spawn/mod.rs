@@ -164,7 +164,8 @@ impl Child {
         }
     }
 
-    /// Sends SIGTERM to its process group, or to the child alone if it leads none yet. It must not have been reaped.
+    /// Sends SIGTERM to the child's process group, or to the child alone if it does not lead a
+    /// group yet. The child must not have been reaped.
     pub fn ask_to_end(&self) {
         let pid = Pid::from_raw(self.pid);
         if killpg(pid, Signal::SIGTERM).is_err() {

@@ -21,7 +21,7 @@ const STACK_BYTES: usize = 4 * CHILD_STACK_BYTES;
 /// For a script without a `#!` line, the C library copies the argument list to the stack.
 const ARGUMENTS_MAX: usize = 2048;
 
-/// What the caller, the thread and the child share.
+/// The data that the caller, the thread and the child share.
 struct Request {
     image: Arc<Image>,
     fds: Descriptors,

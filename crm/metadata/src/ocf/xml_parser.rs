@@ -1,5 +1,8 @@
 //! A small pull parser for the XML that agents print: tags, attributes and text. It tolerates the
 //! mistakes of real agents, limits what it reads, and never panics.
+//!
+//! A strict XML parser would refuse the description of a hand-written agent for a bare `&` or
+//! `<word>` in a text, or for a line that the agent prints before the XML.
 
 /// One event.
 #[derive(Debug, PartialEq, Eq)]

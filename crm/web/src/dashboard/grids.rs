@@ -19,7 +19,7 @@ pub(super) struct Row {
     name: String,
     state: Option<Badge>,
     addresses: Vec<String>,
-    /// In the order in which they start.
+    /// The resources, in starting order.
     resources: Vec<Badge>,
     /// In the order of the nodes.
     cells: Vec<Badge>,

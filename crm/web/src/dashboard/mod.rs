@@ -13,7 +13,7 @@ use crm_core::data::status::{NodeState, Protection, Status};
 use serde::Serialize;
 use std::time::Duration;
 
-/// What a colour stands for. The label says the same without it.
+/// The meaning of a colour. The label must be understandable without the colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Tone {

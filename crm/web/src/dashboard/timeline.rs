@@ -22,7 +22,7 @@ struct Outage {
     tone: Tone,
     began: u64,
     ended: Option<u64>,
-    /// It may have been shorter.
+    /// The duration is an upper bound.
     at_most: bool,
     cause: String,
 }

@@ -153,7 +153,7 @@ fn stop(call: &Call) -> Outcome {
     rotated_logs::forget(call);
     let grace = call.parameters.duration("stop_timeout");
     stop::stop(call, Signal::SIGTERM, grace)?;
-    // Without a configuration, no other server can be using it.
+    // If the configuration cannot be read, no other server can be running with it.
     match config(&call.parameters) {
         Ok(config) => served(&call.parameters, &config).end(call, Signal::SIGTERM, grace),
         Err(_) => Ok(()),

@@ -35,7 +35,7 @@ fn configured(call: &Call, command: &[String]) -> Option<PathBuf> {
     Some(path.strip_suffix('"')?.into())
 }
 
-/// Several instances may have the same `PidFile`. The one that has it keeps it.
+/// Several instances may have the same `PidFile`. The instance that already uses the file keeps it.
 fn names_a_server(file: &Path) -> bool {
     let text = file.is_file().then(|| fs::read_to_string(file).ok()).flatten();
     let process = text.and_then(|text| Stat::of(text.trim().parse().ok()?));

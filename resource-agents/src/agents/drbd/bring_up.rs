@@ -30,7 +30,7 @@ const QUICK_REPEATS: u32 = 3;
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Incomplete {
     attempts: u32,
-    /// Those that drbdadm did not refuse.
+    /// The attempts that drbdadm did not refuse.
     accepted: u32,
     next_at: Duration,
     pub(super) refusal: Option<String>,

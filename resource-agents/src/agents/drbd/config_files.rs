@@ -46,7 +46,7 @@ pub fn this_machine() -> Context {
     Context { loaded: loaded(), machine: Some((host_name(), exists)), ..Context::default() }
 }
 
-/// What is wrong and what to do, if the resource has no section for this machine.
+/// Returns the fault and advice if the resource has no section for this machine.
 #[must_use]
 pub fn missing_host(resource: &conf::Resource) -> Option<(String, String)> {
     let host = host_name();

@@ -8,7 +8,7 @@ use super::config_files;
 use super::tools::{ToolError, Tools};
 use crate::confinement::selinux_denial;
 
-/// The resource's configuration, if this node has one, and what is wrong with it.
+/// Returns the resource's configuration, if this node has any, and the faults found in it.
 pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<Condition>) {
     let whole = match read(tools, name) {
         Ok(whole) => whole,
@@ -54,7 +54,7 @@ fn read(tools: &Tools, name: &str) -> Result<Configuration, Condition> {
 
     match tools.dump_all() {
         Ok(dump) => Ok(conf::read("drbdadm dump", dump.as_bytes(), &mut ()).unwrap_or_default()),
-        // Its message may quote a line with the shared secret.
+        // Do not print drbdadm's message: it may quote a line with the shared secret.
         Err(ToolError::Refused(_)) => Err(Effect::Unfit.because(format!(
             "drbdadm refuses DRBD's configuration, so it can neither change the role of {name} \
              nor call a handler; `crm drbd check` shows the error"

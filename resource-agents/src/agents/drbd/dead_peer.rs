@@ -35,7 +35,7 @@ pub(super) fn disconnect_if_dead(
     let OtherNodes { names, ends } = if connection == name {
         others(tools, name, &call.context.node)?
     } else {
-        // Only DRBD 9 has tiebreakers, and it names its peers.
+        // Only DRBD 9 has tiebreakers, and that version reports the names of the peers.
         OtherNodes {
             names: resource.data_peers().map(|(peer, _)| peer.clone()).collect(),
             ends: None,

@@ -24,7 +24,7 @@ const COMPLETED: &str = "completed";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DiskAnswer {
     Works,
-    /// It was not read, or the read failed. DRBD acts on errors itself.
+    /// The disk was not read, or the read failed. DRBD itself handles errors.
     Unknown,
     Hangs,
 }

@@ -84,8 +84,8 @@ pub(super) fn cut_off_former_owner(call: &Call, tools: &Tools, generation: &str)
         let copy = LocalCopy::read(tools, &resource);
         let copy = copy.filter(|copy| copy.generation == expected).ok_or_else(changed)?;
 
-        // A suspended Primary completes its open writes when it meets a rebooted peer of its own
-        // generation. It refuses a peer of a newer one.
+        // A suspended Primary completes its pending writes when it connects to a rebooted peer of
+        // the same generation. It refuses a peer of a newer generation.
         for minor in copy.undiverged {
             let what = format!("cannot begin a new generation of {name}");
             tools.new_generation(minor).map_err(|error| error.into_failure(&what))?;

@@ -1,4 +1,4 @@
-//! What one status check passes on to the next, for conditions that only show over time.
+//! The facts that a status check passes to the next check, for conditions that only show over time.
 //!
 //! The file is below `/run`, so each boot begins with an empty history.
 
@@ -22,8 +22,9 @@ use super::stalls::{HANGS_AFTER, Stalls};
 use crate::contract::Call;
 use crate::shared::state_files;
 
-/// An owner that is about to lose its whole network or its power often loses the replication link
-/// first. While it has written nothing alone, it waits this long before it blocks the takeover.
+/// The time that an owner waits before blocking the takeover, provided that nothing was written
+/// without the peer. An owner that is about to lose its whole network or power often loses the
+/// replication link first.
 const LOST_PEER_GRACE: Duration = Duration::from_secs(2);
 /// How often the file's settings are compared with the kernel's, while they agree.
 const COMPARE_EVERY: Duration = Duration::from_secs(30);
@@ -148,7 +149,7 @@ impl History {
         });
         self.used_volumes.retain(|number| resource.volumes.contains_key(number));
         if self.used_volumes.is_empty() {
-            // Without a history, any of them may be in use.
+            // Without a history, any volume may be in use.
             self.used_volumes.extend(&new);
         }
         self.used_volumes.extend(usable);

@@ -22,7 +22,7 @@ pub(super) const DISK_TIMEOUT: &str = "disk_timeout";
 const AFTER_AN_ORDER: Duration = Duration::from_secs(15);
 /// A frozen group is checked every two seconds. A longer gap may be a pause of the whole machine.
 const GAP_MAX: Duration = Duration::from_secs(5);
-/// It belongs to the machine and not to one resource, and a reboot removes it.
+/// The marker belongs to the machine and not to a resource. A reboot removes it.
 const MARKER: &str = "drbd-detached";
 
 /// The volumes that wait for their own disk while there is a successor.

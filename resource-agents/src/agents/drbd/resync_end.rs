@@ -18,7 +18,8 @@ use crate::contract::{Call, EarlyTakeover};
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct ResyncEnd {
-    /// By minor. Each resync changes them, even one that begins and ends between two checks.
+    /// The generation identifiers, by minor. Every resync changes the identifiers, even a resync
+    /// that begins and ends between two checks.
     identifiers: SortedMap<u32, [u64; 3]>,
     #[serde(skip)]
     is_unreadable: bool,

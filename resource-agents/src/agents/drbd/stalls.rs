@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// Open requests without any I/O for this long mean that a disk or the link hangs.
 pub(super) const HANGS_AFTER: Duration = Duration::from_secs(5);
 
-/// For each volume with open requests: its I/O counter, and since when it has had that value.
+/// For each volume with pending requests: the I/O counter, and the time of its last change.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Stalls(SortedMap<u32, (u64, Duration)>);
 

@@ -56,7 +56,8 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     dead_peer::reconnect(call, tools, name);
     let mut found = tools.resource(name).inspect_err(|failure| {
         channel.attribute("eligible", Eligibility::Unknown(failure.reason.clone()));
-        // That says nothing against the resource, and a stop could not be verified either.
+        // This error does not show a fault of the resource, and a stop could not be verified
+        // either.
         if history.was_primary {
             channel.attribute("shortage", "yes");
         }
@@ -199,7 +200,7 @@ fn running_conditions(
     all.extend(conditions(resource, config.map_or(Quorum::Majority, conf::Resource::quorum)));
     if let Some(lasted) = history.io_hangs(resource).filter(|_| resource.role == Role::Primary) {
         match disk_hangs {
-            // It comes first, because it also keeps DRBD from ending a suspension.
+            // Report the hanging disk first, because it also keeps DRBD from ending a suspension.
             true => all.insert(0, Effect::Frozen.because(hung_disk::describe(call, resource))),
             false => all.push(Effect::Frozen.because(format!(
                 "{name} completes no I/O; a disk or the replication link hangs, and `dmesg` on \

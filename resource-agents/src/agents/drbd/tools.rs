@@ -71,7 +71,7 @@ impl Tools {
         })
     }
 
-    /// One resource; `None` if it is not up here.
+    /// The state of one resource; `None` if the resource is not up on this node.
     pub(super) fn resource(&self, name: &str) -> Result<Option<Resource>, Failure> {
         match self.drbd_state() {
             Ok(mut drbd_state) => Ok(drbd_state.remove(name)),
@@ -116,7 +116,7 @@ impl Tools {
         self.setup(&["new-current-uuid", &minor.to_string()]).map(|_| ())
     }
 
-    /// What was written to a volume without its peer, in DRBD 8.4.
+    /// The KiB that were written to a volume without its peer, in DRBD 8.4.
     pub(super) fn out_of_sync_kib(&self, minor: u32) -> Option<u64> {
         self.direct.as_ref()?.out_of_sync_kib(minor)
     }

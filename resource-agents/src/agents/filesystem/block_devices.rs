@@ -69,7 +69,7 @@ pub(super) fn below(mount: &Mount) -> Vec<Number> {
     disk.and_then(device_number).map(with_btrfs_members).unwrap_or_default()
 }
 
-/// The disk itself and, if it is part of a mounted btrfs, the other members.
+/// Returns the disk and, if the disk is part of a mounted btrfs, the other members.
 pub(super) fn with_btrfs_members(number: Number) -> Vec<Number> {
     let members = || {
         let name = name(number)?;

@@ -21,7 +21,7 @@ const ENTRIES_MAX: usize = 64;
 const USERS_MAX: usize = 8;
 
 pub(super) fn record(call: &Call, spec: &MountSpec) {
-    // Its server may hang, or map the uids.
+    // A file server may hang, or map the uids.
     if matches!(spec.source, Source::Network(_)) {
         return;
     }

@@ -103,7 +103,8 @@ fn fault(call: &Call, name: &str, devices: &[PathBuf], deadline: Deadline) -> Op
     error.map(Failure::generic)
 }
 
-/// Other errors, such as a missing permission or a SCSI reservation, say nothing against the path.
+/// Other errors, such as a missing permission or a SCSI reservation, do not show a fault of the
+/// path.
 fn read_error(device: &Path) -> Option<String> {
     use libc::{EIO, ENODEV, ENOLINK, ENOMEDIUM, ENXIO, EREMOTEIO, ETIMEDOUT};
     let error = direct_read::first_block(device).err()?;

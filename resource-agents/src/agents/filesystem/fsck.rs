@@ -11,7 +11,7 @@ use crate::shared::child;
 /// The `fsck` parameter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum When {
-    /// Only if the filesystem needs it.
+    /// Check the filesystem only if it needs a check.
     Auto,
     Force,
     Never,

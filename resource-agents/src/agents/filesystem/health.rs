@@ -79,7 +79,7 @@ fn open(mount: &Mount, deadline: Deadline) -> Result<Warning, String> {
     let answered = child::call(deadline, || {
         File::open(&mount.at)?;
         match statvfs(&mount.at) {
-            // Not every server implements it.
+            // Not every file server implements `statvfs`.
             Ok(_) | Err(Errno::ENOSYS) => Ok(()),
             Err(error) => Err(error.into()),
         }

@@ -15,7 +15,7 @@ use super::source::{Source, device_number};
 use crate::contract::deadline::{Deadline, PROBE_TIMEOUT};
 use crate::shared::child;
 
-/// What is mounted at the mount point.
+/// The filesystem that is found at the mount point.
 pub(super) enum FoundMount<'a> {
     Nothing,
     /// Certainly another filesystem.

@@ -219,8 +219,8 @@ fn validate(call: &Call, spec: &MountSpec) -> Outcome {
 }
 
 impl MountSpec {
-    /// The disks of the filesystem: the mounted ones, else the recorded ones, else the configured
-    /// one.
+    /// The disks of the filesystem, from the first available source: the mount, the record of the
+    /// start, or the configuration.
     fn disks(&self, table: &Table, recorded: Option<&RecordedMount>) -> Option<Disks> {
         if !self.source.is_block_device() {
             return None;

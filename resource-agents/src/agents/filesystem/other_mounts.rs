@@ -35,7 +35,7 @@ pub(super) struct Disks {
 pub(super) struct RemainingUsers {
     /// Mounts in this namespace.
     pub(super) mounts: Vec<Mount>,
-    /// For each other namespace one of its processes, and the mounts there.
+    /// For each other mount namespace: the pid of one process in the namespace, and the mounts.
     pub(super) elsewhere: Vec<(i32, Vec<Mount>)>,
     /// Processes with files open there.
     pub(super) users: Vec<i32>,

@@ -1,5 +1,5 @@
-//! The record of what a start mounted. It identifies the mount and its disks even after their names
-//! have changed.
+//! The record of a start's mount. The record identifies the mount and the disks even after their
+//! names have changed.
 
 use super::MountSpec;
 use super::block_devices::{self, Disk, Number};
@@ -13,7 +13,7 @@ pub(super) struct RecordedMount {
     id: String,
     facts: [String; 3],
     pub(super) at: String,
-    /// Its disks, except those whose number has been reused since.
+    /// The disks of the mount, except disks whose device number has since been reused.
     pub(super) disks: Vec<Number>,
     /// The disks were also mounted elsewhere at the start, so other users may be legitimate.
     pub(super) is_shared: bool,

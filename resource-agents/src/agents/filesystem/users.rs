@@ -14,8 +14,8 @@ use crate::contract::Failure;
 use crate::shared::procfs;
 use crate::shared::syscall::{self, Location};
 
-/// The other processes that use one of these mounts. This includes services that use a copy of the
-/// mount in their own namespace, because they also keep it busy.
+/// Finds the other processes that use any of these mounts. This includes services that use a copy
+/// of the mount in a private namespace, because such a copy also keeps the filesystem busy.
 pub(super) fn find(mounts: &[&Mount]) -> Result<Vec<i32>, Failure> {
     let own = namespace("self");
     let mut copies: SortedMap<PathBuf, Vec<Mount>> = SortedMap::new();

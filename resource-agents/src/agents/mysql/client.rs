@@ -100,7 +100,7 @@ pub(super) fn execute(
 fn command(instance: &Instance, statements: &str, deadline: Deadline) -> Result<Command, Failure> {
     let given = deadline.remaining().as_secs_f32().ceil();
     let mut command = Command::new(program()?);
-    // It must be the first argument.
+    // The option for the defaults file must be the first argument.
     match &instance.client_options {
         Some(file) => command.arg(format!("--defaults-file={}", file.display())),
         None => command.args(["--no-defaults", "--user=root"]),

@@ -18,7 +18,7 @@ const POLL: Duration = Duration::from_millis(200);
 /// A status check must not wait long for the privileges.
 const GRANTS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What the two actions need, each with the names that MariaDB and MySQL have for it.
+/// The privileges that the two actions need, each with its names in MariaDB and MySQL.
 const PRIVILEGES: [&[&str]; 3] = [
     &["PROCESS"],
     &["SUPER", "CONNECTION ADMIN", "CONNECTION_ADMIN"],

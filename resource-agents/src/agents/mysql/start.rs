@@ -38,7 +38,7 @@ pub(super) fn start(call: &Call, instance: &Instance) -> Outcome {
 fn program(instance: &Instance) -> Result<Program, Failure> {
     let path = |option: &str, path: &Path| format!("{option}={}", path.display());
     let mut command = vec![instance.program()?.display().to_string()];
-    // It must be the first argument.
+    // The option for the defaults file must be the first argument.
     if let Some(config) = &instance.config {
         if !config.is_file() {
             return Err(Failure::installed(format!(

@@ -62,7 +62,8 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
     Err(Failure { silent, ..Failure::generic(reason) })
 }
 
-/// One for each client, and a few that listen. The server's own count would need one of its locks.
+/// Counts the server's sockets: one for each client, and a few listeners. Asking the server for its
+/// count would need one of the server's locks.
 fn sockets_of(pid: i32) -> usize {
     let files = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let targets = files.flat_map(|file| std::fs::read_link(file.path()));

@@ -17,7 +17,7 @@ pub(super) const NFSDCLD: &str = "nfsdcld";
 pub(super) const MOUNTD: &str = "mountd";
 pub(super) const RPCBIND: &str = "rpcbind";
 pub(super) const STATD: &str = "statd";
-/// In the order in which they stop.
+/// The helper daemons, in stopping order.
 const ALL: [&str; 4] = [STATD, MOUNTD, NFSDCLD, RPCBIND];
 
 /// The helper daemons that this agent has started. They may have exited since.

@@ -1,7 +1,7 @@
 //! The network namespace of a server with `address`.
 //!
-//! Groups that shared one server would share its identity, its client records and its grace period,
-//! so moving one of them would break the other's clients.
+//! Groups cannot share a server. They would share its identity, client records and grace period, so
+//! moving one group would break the other group's clients.
 //!
 //! The address is on an ipvlan link in L3S mode. The packets therefore pass the node's firewall and
 //! routing table, and need no forwarding. ARP is left to the group's `vip`.

@@ -18,7 +18,8 @@ use crate::shared::child;
 use crate::supervised::answering_server::ServerProcesses;
 use crate::supervised::{Program, Readiness, start};
 
-/// Where `rpc.statd` sees its records. It could not enter their parent directory on the volume.
+/// The path at which `rpc.statd` sees its records. The program cannot enter their parent directory
+/// on the volume.
 const RECORDS: &str = "/run/statd";
 
 pub(super) fn start_rpcbind(call: &Call) -> Outcome {
@@ -35,7 +36,7 @@ pub(super) fn start_statd(call: &Call, state: &Path) -> Outcome {
         Failure::system(format!("cannot prepare {}", records.display()), &error)
     })?;
     hide_host_names().map_err(|error| Failure::system("cannot cover /etc/hosts", &error))?;
-    // `rpc.statd` would run `sm-notify` too, but not tell it the directory.
+    // `rpc.statd` would also run `sm-notify`, but without passing the directory.
     let script = format!(r#""$0" -P {RECORDS}; exec "$1" --foreground --no-notify -P {RECORDS}"#);
     let mut command = vec!["/bin/sh".to_owned(), "-c".to_owned(), script];
     command.extend([tool("sm-notify")?, tool("rpc.statd")?].map(|it| it.display().to_string()));
@@ -64,7 +65,7 @@ fn prepare_records(on_volume: &Path) -> io::Result<()> {
     };
     for directory in [on_volume.to_owned(), on_volume.join("sm"), on_volume.join("sm.bak")] {
         fs::create_dir_all(&directory)?;
-        // Its owner could have made it a link to the system's files.
+        // The directory's owner could have replaced it with a link to the system's files.
         if directory.is_symlink() {
             return Err(io::ErrorKind::NotADirectory.into());
         }

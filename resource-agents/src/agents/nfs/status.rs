@@ -61,7 +61,8 @@ pub(super) fn status(call: &Call, server: &Server) -> Outcome {
     }
 }
 
-/// For a server with `address` whose namespace has no name. It lives on while its daemons do.
+/// The status of a server with `address` whose namespace has no name. The namespace exists as long
+/// as the daemons run.
 pub(super) fn without_namespace(call: &Call) -> Outcome {
     Err(match HelperDaemons::load(call)?.left(call)?.is_empty() {
         true => Failure::not_running("no NFS server runs"),

@@ -85,7 +85,7 @@ impl Agent for OracleRole {
     }
 }
 
-/// What `sqlplus` needs to find the instance.
+/// The environment that `sqlplus` needs to find the instance.
 struct Environment {
     user: User,
     variables: Vec<(String, String)>,

@@ -28,7 +28,7 @@ fn is_oracle_variable(name: &str) -> bool {
             || name == "TNS_ADMIN")
 }
 
-/// One word without its quotes. `None` if it contains a command substitution.
+/// Reads one shell word and removes the quotes. `None` if the word contains a command substitution.
 fn value_of(text: &str, before: &[(String, String)]) -> Option<String> {
     let text = text.trim();
     let (quote, rest) = match text.chars().next() {

@@ -96,7 +96,7 @@ impl Agent for Oracle {
                 Ok(())
             }
             (Action::Stop, Err(_)) if idle => Ok(()),
-            // Without its environment the instance cannot be shut down, so kill it.
+            // A clean shutdown needs the instance's environment, so kill the instance instead.
             (Action::Stop, Err(failure)) => kill(call, &sid, &mut processes, &failure.reason),
             (_, instance) if idle && !instance.as_ref().is_ok_and(|it| it.answers(call)) => {
                 Err(Failure::not_running(format!("no process of {sid} is here")))

@@ -145,7 +145,7 @@ type Proposal = (String, String, &'static str);
 /// Settings that the server got on its command line, from Patroni for instance, and would lose at its next start.
 fn only_on_the_command_line(session: &Session<'_>) -> Result<Vec<Proposal>, Failure> {
     let Ok(launch) = Launch::of(session.instance) else { return Ok(Vec::new()) };
-    // For these, `SETTINGS` proposes a better value.
+    // `SETTINGS` proposes a better value for these settings.
     let replaced =
         SETTINGS.map(|[name, wrong, ..]| format!("WHEN '{name}' THEN {wrong}")).join(" ");
     let rows = session.ask(&[format!(
@@ -160,7 +160,7 @@ fn only_on_the_command_line(session: &Session<'_>) -> Result<Vec<Proposal>, Fail
     Ok(lost.map(|(name, value)| (name.to_owned(), value.to_owned(), why)).collect())
 }
 
-/// These are taken over in other ways, or belong to the former manager.
+/// Settings that are taken over in other ways, or belong to the former manager.
 const NOT_ADOPTED: &str = "'config_file', 'data_directory', 'hba_file', 'ident_file', 'port', 'external_pid_file', \
     'cluster_name', 'primary_conninfo', 'primary_slot_name', 'restore_command', 'synchronous_standby_names'";
 

@@ -16,7 +16,8 @@ use crate::supervised::user::User;
 pub(crate) struct Instance {
     /// The directory itself, even if the parameter names a link to it.
     pub(super) datadir: PathBuf,
-    /// The parameter. The server gets this path, because backup tools compare it with their own.
+    /// The data directory as it is configured. The server gets this path, because backup tools
+    /// compare it with their configured path.
     pub(super) configured_datadir: PathBuf,
     pub(super) mount: Option<PathBuf>,
     pub(super) config: Option<PathBuf>,
@@ -147,7 +148,7 @@ fn follow_links(path: &Path, user: &str) -> PathBuf {
 /// The kernel's limit.
 const MAX_LINKS: usize = 40;
 
-/// Rejects options that have a parameter of their own, because they identify the instance.
+/// Rejects the options that identify the instance. Each of those has a separate parameter.
 fn check(options: &[String]) -> Outcome {
     for (at, word) in options.iter().enumerate() {
         let before = at.checked_sub(1).and_then(|at| options.get(at)).map(String::as_str);

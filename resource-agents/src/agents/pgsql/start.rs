@@ -64,7 +64,7 @@ pub(super) fn start(call: &Call, instance: &Instance) -> Outcome {
         && call.context.roles.primary.is_some()
         && !managed_settings::is_applied(call, instance)
     {
-        // Only a running server can validate `hba`. The status checks report what it refuses.
+        // Only a running server can validate `hba`. The status checks report the refused rules.
         managed_settings::apply(&session(record.pid));
     }
     follows(call, instance, record.pid)

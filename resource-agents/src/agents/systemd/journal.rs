@@ -42,7 +42,7 @@ fn with_output(mut failure: Failure, cause: &str) -> Failure {
     failure
 }
 
-/// What the unit's processes have printed, without systemd's own messages about it.
+/// The output of the unit's processes, without systemd's messages about the unit.
 fn output(unit: &str, since: SystemTime, deadline: Deadline) -> String {
     let Some(program) = child::find_tool("journalctl") else { return String::new() };
     let run = |arguments: &[&str]| {

@@ -46,7 +46,7 @@ struct Part {
     was_tried: bool,
 }
 
-/// What the caller already knows about the unit.
+/// The facts about the unit that the caller already has.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct KnownFacts<'a> {
     pub(super) parts: &'a [Unit],

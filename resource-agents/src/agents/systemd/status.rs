@@ -37,7 +37,8 @@ pub(super) fn status(call: &Call, manager: &mut Manager, name: &str) -> Outcome 
             Ok(())
         }
         State::Indeterminate(why) => Err(Failure::generic(why)),
-        // That no unit has this name does not prove that what was started under it has stopped.
+        // The absence of a unit with this name does not prove that the processes started under the
+        // name have stopped.
         State::Stopped(_) if !unit_name::is_known(manager, &unit)? => Err(unknown(name)),
         State::Stopped(why) if manager.text(&unit, "ActiveState")? == "failed" => {
             let result = manager.result(&unit);

@@ -12,7 +12,7 @@ use crate::contract::deadline::Deadline;
 /// Stands in for `infinity`, because a hung unit must not hold its group for ever.
 const UNLIMITED: Duration = Duration::from_secs(15 * 60);
 const LONGEST: Duration = Duration::from_secs(86_400);
-/// For killing what is left, and for checking the result.
+/// The time allowed for killing the remaining processes and checking the result.
 const MARGIN: Duration = Duration::from_secs(20);
 
 /// systemd has acted on a timeout by this long after it.
@@ -81,7 +81,7 @@ fn limit(manager: &mut Manager, unit: &Unit, word: &str) -> Option<Duration> {
         .own(unit, &format!("Timeout{word}USec"))
         .or_else(|| manager.own(unit, "TimeoutUSec"))?
     {
-        // That is only the default of such a unit.
+        // An infinite start timeout is merely the default of a oneshot unit.
         Value::Long(u64::MAX) if word == "Start" && related_units::is_oneshot(manager, unit) => {
             None
         }

@@ -14,7 +14,7 @@ pub struct Objection {
     pub refuses: bool,
     /// What was found.
     pub what: String,
-    /// What to do or to write instead.
+    /// The recommended alternative.
     pub instead: String,
 }
 

@@ -7,7 +7,7 @@ use super::manager::{Manager, Unit};
 use crate::contract::{Context, Failure};
 use crate::shared::start_record::StartRecord;
 
-/// What a start recorded about its unit.
+/// The facts that a start recorded about its unit.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RecordedUnit {
     /// The canonical name of the started unit.

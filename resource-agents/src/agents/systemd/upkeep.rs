@@ -17,7 +17,7 @@ pub(super) fn program_at_work() -> Option<&'static str> {
     LOCKS.into_iter().find(|(_, path)| is_locked(path)).map(|(program, _)| program)
 }
 
-/// Only asks who holds the lock, and does not take it.
+/// Queries the holder of the lock, without taking the lock.
 fn is_locked(path: &str) -> bool {
     let Ok(file) = File::open(path) else { return false };
     let mut lock =

@@ -167,7 +167,8 @@ impl Check<'_> {
         }
     }
 
-    /// Those of the files to which the unit's output goes. No property has their paths.
+    /// The directories of the files that receive the unit's output. No property contains these
+    /// paths.
     fn output_directories(&mut self, unit: &Unit) -> Vec<String> {
         let file = self.manager.text(unit, "FragmentPath").ok();
         let mut drop_ins = self.manager.related(unit, &["DropInPaths"]).unwrap_or_default();
@@ -194,7 +195,8 @@ impl Check<'_> {
                 };
                 if *is_optional == 0 && self.can_check(program) {
                     match require_program(self.call, program, &unit.name) {
-                        // It, or its interpreter, may be in one of the unit's own directories.
+                        // The program or its interpreter may be in one of the unit's private
+                        // directories.
                         Err(why)
                             if has_own_path
                                 && (!program.contains('/')
@@ -233,7 +235,8 @@ impl Check<'_> {
         }
     }
 
-    /// Lets systemd's own tool evaluate them. Of those that are marked with `|`, one must hold.
+    /// Evaluates the conditions with systemd's tool. At least one of the conditions marked with `|`
+    /// must hold.
     fn conditions(&mut self, unit: &Unit, property: &str) -> Outcome {
         let (mut tests, mut alternatives) = (Vec::new(), Vec::new());
         for row in self.manager.rows(unit, property) {
@@ -312,7 +315,7 @@ const COMMANDS: [&str; 7] = [
 ];
 const SANDBOX_PATHS: [&str; 3] = ["ReadWritePaths", "ReadOnlyPaths", "InaccessiblePaths"];
 const OWN_FILES: [&str; 2] = ["RootDirectory", "RootImage"];
-/// With these, systemd creates directories at the start.
+/// The settings with which systemd creates directories at the start.
 const CREATED: [(&str, &str); 5] = [
     ("RuntimeDirectory", "/run"),
     ("StateDirectory", "/var/lib"),

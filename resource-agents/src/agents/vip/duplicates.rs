@@ -124,7 +124,7 @@ impl<'a> Prober<'a> {
 
         let Announcement { ip, name, .. } = self.announcement;
         let text = format!("{holder} also answers for {ip} on {name}; remove the address there");
-        // Without the file, the next announcement finds it again.
+        // If the file cannot be written, the next announcement detects the duplicate again.
         let _ =
             state_files::path(&call.context, FILE).and_then(|it| state_files::store(&it, &text));
         call.channel.attribute("degraded", text);

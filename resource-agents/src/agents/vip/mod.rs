@@ -1,7 +1,7 @@
 //! `vip`: an address that moves with its group.
 //!
-//! Start checks that no other machine has the address, adds it, and announces it. Stop removes it.
-//! Status checks that the address is present and its link is up.
+//! Start adds and announces the address, after checking that no other machine has it. Stop removes
+//! the address. Status checks that the address is present and the link is up.
 
 mod add_address;
 mod announce;

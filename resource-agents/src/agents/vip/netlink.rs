@@ -53,7 +53,7 @@ pub(crate) struct AssignedAddress {
     pub(crate) refused: bool,
     /// IPv4: an earlier address of the interface has the same network.
     pub(crate) secondary: bool,
-    /// IPv6: it is deprecated. IPv4: it has no route of its own.
+    /// IPv6: the address is deprecated. IPv4: the address has no route of its own.
     pub(crate) yields: bool,
     /// When it was added, in hundredths of a second since the boot.
     pub(crate) created: u32,

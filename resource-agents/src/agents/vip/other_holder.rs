@@ -7,17 +7,17 @@ use super::netlink::Netlink;
 use crate::contract::Failure;
 use std::net::IpAddr;
 
-/// What ARP or neighbour discovery shows about an address.
+/// The result of ARP or neighbour discovery for an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Neighbours {
     /// Another machine has it.
     Answer,
-    /// No other machine answers, but this one has the address and would answer a ping itself.
+    /// No other machine answers, but the local machine has the address and would answer a ping.
     OnlyHere,
     Silent,
-    /// Its interface is down, or has no carrier.
+    /// The address's interface is down, or has no carrier.
     LinkDown,
-    /// It belongs on no interface that has neighbours.
+    /// The address belongs to no interface that has neighbours.
     NotOnLink,
 }
 

@@ -24,7 +24,8 @@ pub(super) fn must_yield(
                 |other: std::net::Ipv6Addr| other.is_unique_local() == own.is_unique_local();
             !other.yields && matches!(other.ip, IpAddr::V6(other) if alike(other))
         }),
-        // Its route would be more specific than that of the machine's own address.
+        // The route of this address would be more specific than the route of the machine's own
+        // address.
         IpAddr::V4(_) => others.any(|other| {
             (other.prefix + 1..32).contains(&prefix)
                 && network_contains(other.ip, other.prefix, ip)
@@ -33,7 +34,8 @@ pub(super) fn must_yield(
     }
 }
 
-/// Whether the kernel prefers this address to one of the machine's own. Re-adding it fixes that.
+/// Whether the kernel prefers this address to an address of the machine. Adding the address again
+/// fixes that.
 pub(super) fn is_preferred(
     held: &AssignedAddress,
     now: &Snapshot,

@@ -63,7 +63,7 @@ fn of_node(directory: &Path) -> Result<HeartbeatFiles, Failure> {
         true => nix::unistd::gethostname().ok(),
         false => directory.file_name().map(ToOwned::to_owned),
     };
-    // Only root may read it, and nothing of it is carried over.
+    // Only root may read `authkeys`, and none of its content is imported.
     let keys = directory.join("authkeys");
     let authkeys = inputs::read(&keys, FILE_BYTES_MAX).inspect_err(|error| {
         if is_there(&keys) {

@@ -60,7 +60,7 @@ fn write(file: &File, directory: &Path) -> Result<PathBuf, Failure> {
         if fs::read(&path).is_ok_and(|bytes| bytes == file.text.as_bytes()) {
             return Ok(path);
         }
-        // It may hold passwords of the old configuration.
+        // The file may hold passwords of the old configuration.
         let created = fs::File::options().write(true).create_new(true).mode(0o600).open(&path);
         match created.and_then(|mut new| new.write_all(file.text.as_bytes())) {
             Ok(()) => return Ok(path),

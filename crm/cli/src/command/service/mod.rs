@@ -18,7 +18,7 @@ use crm_core::data::command::ServiceStep;
 use crm_core::data::replication::PRIMARY;
 use std::time::Duration;
 
-/// A standby replays all that it has before it becomes the primary.
+/// A standby replays all received changes before it becomes the primary.
 const PROMOTION: Duration = Duration::from_secs(600);
 
 pub(crate) fn run(

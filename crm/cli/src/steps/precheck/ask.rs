@@ -14,7 +14,7 @@ use std::time::Duration;
 /// The daemon ends the wait sooner, by the timeouts in the configuration.
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(3700);
 
-/// What one node says about one group or service.
+/// One node's check of one group or service.
 #[derive(Debug, Serialize)]
 pub(super) struct NodeCheck {
     pub(super) group: GroupId,

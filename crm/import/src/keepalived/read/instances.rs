@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 impl Reader<'_> {
-    /// In the order of their first instances.
+    /// Reads the units, in the order of their first instances.
     pub(super) fn units(&mut self, file: &Block) -> Vec<Unit> {
         let (mut units, mut groups) = (Vec::new(), Vec::new());
         let mut by_name: HashMap<&str, usize> = HashMap::new();

@@ -34,7 +34,7 @@ const LOST: Kind = |at, why| at.left(why);
 const CHANGED: Kind = |at, why| at.changed(why);
 const NOT_NEEDED: Kind = |at, why| at.not_needed(why);
 
-/// Those whose value can switch them off.
+/// The keywords that their value can switch off.
 const SWITCHES: [&str; 3] = ["garp_master_refresh", "strict_mode", "notify_priority_changes"];
 
 /// Keywords without `vrrp_`; a `*` stands for any ending. The first match counts.

@@ -23,7 +23,7 @@ struct Tracker {
     weight: Weight,
     /// The whole block.
     at: Origin,
-    /// They apply only if it is tracked.
+    /// These notes apply only if something tracks this block.
     notes: Vec<Finding>,
     is_tracked: bool,
 }
@@ -215,7 +215,7 @@ impl Reader<'_> {
         }
     }
 
-    /// What an instance or a sync group tracks by name.
+    /// Reads the objects that an instance or a sync group tracks by name.
     pub(super) fn tracked(&mut self, block: &Block) -> Vec<Tracked> {
         let mut all = Vec::new();
         for (keyword, subject, what) in [

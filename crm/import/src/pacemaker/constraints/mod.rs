@@ -37,7 +37,7 @@ struct End<'a> {
 }
 
 impl End<'_> {
-    /// Its position in the draft's services.
+    /// The index in the draft's services.
     fn service(self) -> Option<usize> {
         match self.outcome? {
             Outcome::Everywhere(service) | Outcome::Managed(service) => Some(service),

@@ -12,7 +12,7 @@ const KINDS: [&str; 3] = ["mandatory", "optional", "serialize"];
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Strength {
-    /// It applies only when both actions happen anyway.
+    /// The order applies only if both actions happen anyway.
     Optional,
     /// `then` cannot start without `first`.
     Start,
@@ -99,7 +99,7 @@ impl<'a> Ties<'_, 'a> {
             };
             match starts {
                 (Some(true), Some(true)) => orders.push((then, first, strength, at.clone())),
-                // What stops first starts last.
+                // The resource that stops first starts last.
                 (Some(false), Some(false)) => {
                     if strength == Strength::StartAndStop {
                         self.report(first, at.changed(format!(

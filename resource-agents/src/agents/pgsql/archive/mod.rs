@@ -33,8 +33,8 @@ pub(super) fn stalled_queue_warning(instance: &Instance) -> Option<String> {
     let queued = fs::metadata(status_file(instance, &first, READY)).ok()?.modified().ok()?;
     (queued.elapsed().ok()? > LONGEST_WAIT).then(|| {
         format!(
-            "the WAL from {first} on has not been archived for more than {} s; the server's log shows whether \
-             `archive_command` fails",
+            "the WAL from {first} on has not been archived for more than {} s; the server's log \
+             shows whether `archive_command` fails",
             LONGEST_WAIT.as_secs()
         )
     })

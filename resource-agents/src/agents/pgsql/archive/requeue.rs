@@ -1,4 +1,5 @@
-//! A standby notes how far its primary has archived, and queues the rest for its own archiver when it is promoted.
+//! A standby records how far the primary has archived. At a promotion, the later segments are
+//! queued for the local archiver.
 
 use std::fs;
 use std::io;
@@ -14,7 +15,7 @@ use crate::agents::pgsql::replication::upstream::Upstream;
 use crate::agents::pgsql::server::settings;
 use crate::contract::{Call, Failure, Outcome};
 
-/// What the primary had not archived when it was last asked.
+/// The segments that the primary had not archived at the last query.
 pub(super) struct Unarchived {
     /// The start of the first such segment.
     from: Position,

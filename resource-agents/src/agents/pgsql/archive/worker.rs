@@ -76,7 +76,8 @@ impl Worker<'_> {
         note_progress(self.instance, &self.remote(peers::find(self.instance, primary)?))
     }
 
-    /// Lists the requeued files that the server has archived, and takes the others out of its way if it fails on one.
+    /// Lists the requeued files that the server has archived. If the server fails on a requeued
+    /// file, the remaining files are taken out of its queue.
     fn settle_requeued(&self) -> Outcome {
         let instance = self.instance;
         let failed = self.ask(FAILING)?;
@@ -124,7 +125,7 @@ impl Worker<'_> {
         missing.or(faults.into_iter().next()).map_or(Ok(()), Err)
     }
 
-    /// Runs `archive_command` as the server would: as its user, in its directory and with its environment.
+    /// Runs `archive_command` with the server's user, directory and environment.
     fn archive(&self, template: &str, name: &str, path: &Path) -> Outcome {
         if template.is_empty() || template == "(disabled)" {
             return Err(Failure::generic(NO_COMMAND));

@@ -29,7 +29,8 @@ pub(crate) fn links(data: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
-/// What these data have in the directory behind a link. Each major version has a directory of its own in a tablespace.
+/// Lists this database's entries in the directory behind a link. In a tablespace, each major
+/// version has a separate directory.
 pub(crate) fn entries(instance: &Instance, link: &Path) -> Vec<PathBuf> {
     let mut entries = files::contents(&instance.datadir.join(link));
     if link.starts_with(TABLESPACES) {

@@ -1,5 +1,5 @@
-//! What belongs to this node although it lies in the data directory: configuration files, certificates and logs.
-//! A rewind or a new copy would replace them with the primary's.
+//! The node's own files in the data directory: configuration files, certificates and logs. A rewind
+//! or a new copy would replace these files with the primary's.
 
 use crm_collections::SortedSet;
 use std::ffi::OsString;

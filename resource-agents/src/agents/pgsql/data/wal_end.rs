@@ -100,7 +100,8 @@ impl Wal<'_> {
         })
     }
 
-    /// Each page holds its own address. A recycled segment still holds the old ones.
+    /// Each page contains its address. The pages of a recycled segment still contain the old
+    /// addresses.
     fn has_page(&self, file: &File, address: u64) -> bool {
         let mut bytes = [0; 8];
         file.read_exact_at(&mut bytes, address % self.segment_bytes + 8).is_ok()
@@ -135,7 +136,7 @@ impl Wal<'_> {
             command.args([self.name(timeline, start), self.name(timeline, until - 1)]);
             let (finished, text) =
                 child::run_for_output(&mut command, deadline, MAX_OUTPUT).ok()?;
-            // It exits with 1 where the log ends.
+            // The program exits with 1 at the end of the WAL.
             finished.code.filter(|code| *code <= 1 && !finished.timed_out)?;
             if let Some(end) = text.lines().rev().find_map(|line| end_of(line, self.segment_bytes))
             {

@@ -25,7 +25,7 @@ const CLIENT_NOTE: &str = "waiting-commit";
 /// The standbys for which commits wait, each with the position that it has confirmed if it streams.
 pub(crate) struct Awaited {
     pub(crate) standbys: Vec<(String, Option<Position>)>,
-    /// One of them is enough.
+    /// The confirmation of any one standby is enough.
     pub(crate) any: bool,
 }
 
@@ -34,7 +34,7 @@ impl Awaited {
     fn lacking(&self, write: &TestWrite) -> Vec<String> {
         let lacking = self.standbys.iter().filter(|(node, confirmed)| match confirmed {
             Some(confirmed) => confirmed.0 < write.position,
-            // It may have confirmed the write before it went away.
+            // The standby may have confirmed the write before it disconnected.
             None => write.lacking.contains(node),
         });
         lacking.map(|(node, _)| node.clone()).collect()

@@ -86,7 +86,8 @@ fn numbers(commits: &str) -> String {
     all.join(",")
 }
 
-/// A server on kept data. It has no TCP port, and only its user can reach its socket. It stops when it is dropped.
+/// A temporary server on kept data. The server has no TCP port, only its user can reach the socket,
+/// and dropping this value stops it.
 struct KeptServer<'a> {
     call: &'a Call,
     instance: &'a Instance,

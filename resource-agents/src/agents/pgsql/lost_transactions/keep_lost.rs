@@ -16,7 +16,7 @@ use crate::contract::{Call, Failure, Outcome};
 
 /// The ending of the directory that holds only the WAL.
 pub(super) const WAL_ONLY: &str = "wal";
-/// What is kept gets its final name only when it is complete.
+/// The temporary name of the kept data, until they are complete.
 const PART: &str = "lost-part";
 
 /// `recover` runs the crash recovery of the data.

@@ -21,7 +21,7 @@ pub(super) fn faults(check: &SettingsCheck<'_>) -> Vec<SettingsFault> {
     check.settings.iter().filter_map(fault).collect()
 }
 
-/// What to do instead, if the cluster controls this setting.
+/// Returns the alternative to suggest, if the cluster controls this setting.
 pub(super) fn controlled(name: &str) -> Option<&'static str> {
     Some(match name {
         "port" => "use the service's parameter `port`",

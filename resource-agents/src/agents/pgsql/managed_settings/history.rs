@@ -1,4 +1,5 @@
-//! What has worked on this node, and what has not. It is kept in the side directory, so a new copy does not replace it.
+//! The settings that have worked or failed on this node. The history is kept in the side directory,
+//! so a new copy does not replace it.
 
 use std::fs;
 

@@ -61,7 +61,7 @@ struct Reload<'a> {
     faults: Vec<String>,
 }
 
-/// What worked before a change.
+/// The state of the server before a change.
 struct Baseline {
     load_time: String,
     can_replicate: bool,

@@ -248,7 +248,7 @@ impl Running {
     fn awaits_restart(&self, entry: Option<&FileEntry>) -> bool {
         self.pending
             && match entry {
-                // The server has replaced such a value by one that it has computed.
+                // The server has replaced such a value with a computed value.
                 Some(entry) => {
                     self.source != "override" || !["-1", "0"].contains(&entry.value.as_str())
                 }

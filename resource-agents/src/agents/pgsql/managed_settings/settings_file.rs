@@ -1,4 +1,5 @@
-//! `postgresql.crm.conf`, which holds the service's settings. It lies beside `postgresql.conf`, whose last line includes it.
+//! `postgresql.crm.conf`, which holds the service's settings. The file is next to
+//! `postgresql.conf`, and is included by that file's last line.
 //!
 //! So a setting that is removed goes back to the node's own value, and the file also counts for a start by hand.
 

@@ -1,4 +1,5 @@
-//! Starts the server with the service's settings. If it does not start with them, it starts with those of its last start.
+//! Starts the server with the service's settings. If that fails, the settings of the last start are
+//! used.
 
 use crm_collections::SortedSet;
 

@@ -25,7 +25,7 @@ use crate::supervised::answering_server::ServerProcesses;
 /// The result of a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// It answered: one line a row, with `|` between the columns.
+    /// The server's answer: one line per row, with `|` between the columns.
     Rows(String),
     /// The server is up, but rejects this login.
     Refuses(String),

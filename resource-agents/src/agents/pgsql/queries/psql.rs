@@ -12,7 +12,7 @@ use crate::shared::interactive_child::{AnswerEnd, Dialogue};
 pub(super) struct Psql {
     dialogue: Dialogue,
     errors: File,
-    /// It has answered every query so far.
+    /// The process has answered every query so far.
     is_idle: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The parameters that say how a node gets a new copy of the data, and what it keeps of the old ones.
+//! The parameters that control how a node gets a new copy, and which old data are kept.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -14,7 +14,7 @@ pub(crate) struct CopyOptions<'a> {
     pub(crate) keep_lost: KeepLost,
 }
 
-/// What an old primary keeps if it has transactions that no other node has.
+/// The files that an old primary keeps if it has transactions that no other node has.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeepLost {
     /// The data if there is room for them, otherwise the WAL.
@@ -103,7 +103,7 @@ fn parse_rate(text: &str) -> Option<u64> {
     Some(number.parse::<u64>().ok()?.checked_mul(scale)? >> 10).filter(|rate| RATES.contains(rate))
 }
 
-/// What `pg_basebackup` accepts, in KiB per second.
+/// The rates that `pg_basebackup` accepts, in KiB per second.
 const RATES: RangeInclusive<u64> = 32..=1 << 20;
 
 #[cfg(test)]

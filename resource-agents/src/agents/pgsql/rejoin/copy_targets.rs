@@ -96,7 +96,7 @@ impl<'a> CopyTargets<'a> {
                     place.display()
                 )));
             }
-            // What appears there from now on can only be left from our own copy.
+            // From now on, any file in this place can only be a remnant of our own copy.
             ours.push(place);
         }
         ours.sort();

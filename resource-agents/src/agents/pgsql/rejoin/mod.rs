@@ -33,7 +33,7 @@ pub(super) fn prepare(call: &Call, instance: &Instance) -> Outcome {
     let Some(primary) = &call.context.roles.primary else { return Ok(()) };
     let side = SideDirectory::of(instance);
     if *primary == call.context.node {
-        // It opens on its own timeline; a standby waits for its promotion.
+        // A primary opens on its own timeline, and a standby waits for its promotion.
         return match side.has_rewind_marker()? {
             false => Ok(()),
             true => Err(Failure::generic(format!(

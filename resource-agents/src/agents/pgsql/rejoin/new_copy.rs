@@ -14,14 +14,14 @@ use crate::agents::pgsql::server::settings;
 use crate::agents::pgsql::{Instance, archive};
 use crate::contract::{Call, Failure, Outcome};
 
-/// What happens to the old data.
+/// The treatment of the old data after a new copy.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Old {
     /// They are removed once the new copy streams, or before the copy if there is no room for both.
     Discarded,
-    /// They may hold transactions that no other node has.
+    /// The old data are kept, because they may hold transactions that no other node has.
     Kept,
-    /// They are another database's. They are kept, and their settings are not used.
+    /// The old data belong to another database. The data are kept, but their settings are not used.
     Foreign,
 }
 

@@ -9,7 +9,7 @@ pub(crate) struct LocalCopy {
     /// The newest timeline on which it has written or received anything.
     pub(crate) timeline: u32,
     pub(crate) reached: Position,
-    /// It was a standby when it ended.
+    /// The server was a standby when it stopped.
     pub(crate) standby: bool,
 }
 

@@ -10,7 +10,8 @@ use crate::contract::Outcome;
 /// Older versions have neither the column nor the setting.
 macro_rules! at_risk {
     () => {
-        "(SELECT string_agg(slot_name, ', ' ORDER BY slot_name) FROM pg_replication_slots s \
+        "(SELECT string_agg(slot_name, ', ' ORDER BY slot_name) \
+    FROM pg_replication_slots s \
           WHERE slot_type = 'logical' AND NOT temporary AND (to_jsonb(s)->>'failover' = 'true' \
             AND current_setting('sync_replication_slots', true) = 'on') IS NOT TRUE)"
     };

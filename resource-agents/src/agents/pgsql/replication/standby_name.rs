@@ -45,8 +45,9 @@ pub(crate) fn settings(
     ]
 }
 
-/// How long commits wait for this standby if it hangs: as long as it waits for its primary. It is set for its own
-/// connection only, because other replicas and logical consumers may need more.
+/// The time that commits wait for this standby if it hangs, which equals the standby's timeout for
+/// the primary. The timeout is set only for this connection, because other replicas and logical
+/// consumers may need longer.
 fn sender_timeout(instance: &Instance) -> String {
     let config = launch::config(instance);
     let own = config.get("wal_receiver_timeout").unwrap_or_default().replace(' ', "");

@@ -96,7 +96,8 @@ impl<'a> Upstream<'a> {
         )))
     }
 
-    /// These settings with their values, except those that a standby gets with the data or by its parameters.
+    /// Queries the values of these settings, except settings that a standby gets with the data or
+    /// from the agent's parameters.
     pub(crate) fn settings_outside_the_data(
         &self,
         names: &[&str],

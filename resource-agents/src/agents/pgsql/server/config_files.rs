@@ -15,7 +15,8 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    /// Reads a file and all that it includes. Unreadable files are skipped: the server reports those.
+    /// Reads a file and all included files. Unreadable files are skipped, because the server
+    /// reports them.
     pub(crate) fn read(instance: &Instance, file: &Path) -> Config {
         let mut config = Config::default();
         config.add_file(instance, file);

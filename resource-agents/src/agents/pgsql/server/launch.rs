@@ -81,7 +81,7 @@ impl<'a> Launch<'a> {
         for (path, mode) in sockets.map(|path| (path, 0o2775)).chain(statistics) {
             let path = Path::new(path.trim().trim_matches('"'));
             if path.is_absolute() {
-                // If it is needed and cannot be made, the server says so.
+                // Ignore a failure: the server reports a missing directory if it needs one.
                 let make = || DirBuilder::new().recursive(true).mode(mode).create(path);
                 let _ = settings::as_owner(self.instance, make);
             }

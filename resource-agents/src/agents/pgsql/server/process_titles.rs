@@ -1,4 +1,4 @@
-//! What the server's processes show in their titles. Reading them needs no connection.
+//! Reads the titles of the server's processes, which needs no connection.
 
 use crate::agents::pgsql::queries::server_state::Position;
 use crate::shared::procfs::{self, Stat};

@@ -1,4 +1,4 @@
-//! Where PostgreSQL's programs are. A data directory can be opened by its own major version only.
+//! Finds PostgreSQL's programs. Only the major version that created a data directory can open it.
 
 use std::ffi::OsStr;
 use std::fs;

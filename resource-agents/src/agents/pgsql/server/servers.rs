@@ -23,8 +23,9 @@ pub(crate) enum Found {
 }
 
 impl Instance {
-    /// The server makes its data directory its working directory, and so do all its processes: also one that has
-    /// outlived it. If the program was renamed, shared memory distinguishes them from a shell or a backup.
+    /// Every process of the server has the data directory as its working directory, even a process
+    /// that has outlived the server. If the program was renamed, shared memory distinguishes these
+    /// processes from a shell or a backup.
     pub(crate) fn served(&self) -> ExclusiveData<'_> {
         let datadir = KnownPath::new(&self.datadir);
         let worked_in = KnownPath::new(&self.datadir);
@@ -81,7 +82,8 @@ pub(crate) fn left(pids: &[i32]) -> Failure {
 fn is_server(stat: &Stat) -> bool {
     match program_of(stat) {
         Some(name) => SERVERS.contains(&name.as_str()),
-        // One that was killed and waits for its files to be closed has no program any more, but its name.
+        // A killed process that is still closing its files has no executable any more, but still
+        // has a name.
         None => {
             let name = procfs::read(format!("/proc/{}/comm", stat.pid)).unwrap_or_default();
             SERVERS.contains(&name.trim_end())

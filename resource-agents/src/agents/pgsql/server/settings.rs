@@ -37,7 +37,7 @@ pub(crate) fn follow(call: &Call, instance: &Instance, directory: &Path) -> Resu
 /// A target that a restore has left would stop the standby, or even promote it.
 fn drop_recovery_targets(instance: &Instance, directory: &Path) -> Outcome {
     edit(instance, directory, &RECOVERY_TARGETS.map(|(name, _)| (name, None)))?;
-    // Those in the other files are overridden.
+    // Override the targets that the other configuration files set.
     let config = launch::config(instance);
     let mut set = RECOVERY_TARGETS.to_vec();
     set.retain(|(name, default)| config.get(name).is_some_and(|value| value != *default));

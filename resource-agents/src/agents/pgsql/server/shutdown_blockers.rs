@@ -51,7 +51,7 @@ pub(crate) fn end(
         if has_lasted(&mut complete, LAST_COMMAND) {
             stop::signal(&[server.pid], Signal::SIGQUIT);
         } else if has_lasted(&mut complete, GRACE) {
-            // It finishes the command that runs, and starts no other.
+            // On SIGTERM, the archiver finishes the running command and starts no other.
             let archiver =
                 children.iter().filter(|(_, title)| kind(title).next() == Some("archiver"));
             stop::signal(&archiver.map(|(pid, _)| *pid).collect::<Vec<_>>(), Signal::SIGTERM);

@@ -1,6 +1,6 @@
 //! Takes over the files of a server that another manager has started, so that the next start uses the same ones.
 //!
-//! Only those that the agent would not find by itself are noted, in the side directory.
+//! The side directory records only the files that the agent would not find without help.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -47,7 +47,8 @@ pub(crate) fn from_server(session: &Session<'_>) -> Outcome {
     store(instance, &text)
 }
 
-/// For a first copy: if the primary's files lie outside its data, and this node has them too, it uses them as well.
+/// Prepares a first copy: if the primary's configuration files are outside the data directory and
+/// also exist on this node, the standby uses the same paths.
 pub(crate) fn from_primary(instance: &Instance, primary: &Upstream<'_>) -> Outcome {
     if path(instance).exists() || !debian::configs(instance).is_empty() {
         return Ok(());

@@ -53,7 +53,8 @@ impl<'a> Nodes<'a> {
         let begin = [true, false].map(|is_source| {
             Step::Begin(Box::new(Progress { plan: plan.clone(), is_source, stage: Stage::Planned }))
         });
-        // Only this node can resume, so the other one must never be alone with the plan.
+        // Only this node can resume the creation, so the plan must never exist only on the other
+        // node.
         begin[0].run(state)?;
         self.run(begin)?;
 

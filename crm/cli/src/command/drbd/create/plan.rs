@@ -13,7 +13,7 @@ use crm_drbd::conf::{self, Era, Pair, Side};
 use std::net::IpAddr;
 use std::path::Path;
 
-/// What to ask of the two nodes, this one first.
+/// The requests for the two nodes. The local node comes first.
 pub(super) fn wishes(
     args: &CreateVolume,
     cluster: &Cluster,
