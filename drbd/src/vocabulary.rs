@@ -38,12 +38,6 @@ macro_rules! vocabulary {
                     $name::Unknown(word) => word,
                 }
             }
-
-            /// Is this a word that is not known, or none at all?
-            #[must_use]
-            pub fn is_unknown(&self) -> bool {
-                matches!(self, $name::Unknown(_))
-            }
         }
 
         /// Nothing was said.
@@ -225,8 +219,8 @@ mod tests {
     #[test]
     fn unknown_state_names_are_preserved() {
         for word in ["uptodate", "UpToDate ", "UpToDat", "", "Primary/Unknown", "\u{0}", "최신"] {
-            assert!(Disk::read(word).is_unknown(), "{word:?}");
-            assert!(Role::read(word).is_unknown(), "{word:?}");
+            assert!(matches!(Disk::read(word), Disk::Unknown(_)), "{word:?}");
+            assert!(matches!(Role::read(word), Role::Unknown(_)), "{word:?}");
         }
         let long = Disk::read(&"x".repeat(100_000));
         assert!(long.word().len() < 200);
@@ -249,7 +243,8 @@ mod tests {
         }
         for word in ["Off", "Dancing", ""] {
             let (connection, replication) = split_connection(word);
-            assert!(connection.is_unknown() && replication.is_unknown(), "{word}");
+            assert!(matches!(connection, Connection::Unknown(_)), "{word}");
+            assert!(matches!(replication, Replication::Unknown(_)), "{word}");
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::common;
 use crm_drbd::proc_drbd::{Device, ProcDrbd, read};
-use crm_drbd::state::{Percent, Resource};
+use crm_drbd::state::{Connection, Disk, Percent, Resource};
 use crm_drbd::{RecordWord, eligibility::eligibility};
 
 fn file(name: &str) -> ProcDrbd {
@@ -107,7 +107,8 @@ fn drbd_8_0_and_8_3_output_is_parsed() {
     assert!(!first.suspended);
     assert_eq!(summary(&two.devices[&1]), "Secondary/Unknown Connecting Off UpToDate");
     let unconfigured = &two.devices[&2];
-    assert!(unconfigured.connection.is_unknown() && unconfigured.disk.is_unknown());
+    assert!(matches!(unconfigured.connection, Connection::Unknown(_)));
+    assert!(matches!(unconfigured.disk, Disk::Unknown(_)));
 
     let syncing = file("8.3/syncing.txt");
     let stalled = syncing.devices[&0].resync.expect("a resync");

@@ -33,7 +33,8 @@ fn all_texts_of_a_state_agree() {
     for state in STATES {
         let proc = proc_drbd::read(&answer(state, "cat /proc/drbd").output).expect("readable");
         let proc = proc.resource("r0", &SortedMap::from([(0, 0)]));
-        assert!(!proc.role.is_unknown() && !proc.volumes[&0].disk.is_unknown(), "{state}");
+        assert!(Role::ALL.contains(&proc.role), "{state}");
+        assert!(Disk::ALL.contains(&proc.volumes[&0].disk), "{state}");
 
         // `drbdadm role` was not recorded during the resync.
         if !state.starts_with("05") {
