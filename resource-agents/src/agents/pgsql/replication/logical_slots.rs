@@ -10,8 +10,7 @@ use crate::contract::Outcome;
 /// Older versions have neither the column nor the setting.
 macro_rules! at_risk {
     () => {
-        "(SELECT string_agg(slot_name, ', ' ORDER BY slot_name) \
-    FROM pg_replication_slots s \
+        "(SELECT string_agg(slot_name, ', ' ORDER BY slot_name) FROM pg_replication_slots s \
           WHERE slot_type = 'logical' AND NOT temporary AND (to_jsonb(s)->>'failover' = 'true' \
             AND current_setting('sync_replication_slots', true) = 'on') IS NOT TRUE)"
     };
@@ -29,7 +28,8 @@ pub(crate) fn warning(slots: &str) -> Option<String> {
 }
 
 /// SQL for a standby: drops the slots that are left from its time as a primary. They would block the copies of the same name.
-pub(crate) const DROP_OWN: &str = "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots s \
+pub(crate) const DROP_OWN: &str = "SELECT pg_drop_replication_slot(slot_name) \
+    FROM pg_replication_slots s \
     WHERE NOT active AND to_jsonb(s) @> '{\"failover\": true, \"synced\": false}' \
     AND current_setting('sync_replication_slots', true) = 'on'";
 
