@@ -371,7 +371,7 @@ mod tests {
     use std::sync::Arc;
 
     fn operation(op: u64, action: Action) -> Operation {
-        let spec = crate::layouts::sample_resource();
+        let spec = crate::layouts::samples::resource();
         let spec: Arc<Resource> = Arc::new(spec);
         Operation {
             op: OpId(op),

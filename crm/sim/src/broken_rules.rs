@@ -2,11 +2,12 @@
 //! the checks can fail.
 
 use crate::campaign::Runner;
+use crate::catalogue;
 use crate::directed::{Course, EarlyCase};
-use crate::fault_plan::{Plan, Profile};
+use crate::fault_plan::Profile;
 use crate::ground_truth::Violation;
-use crate::layouts;
 use crate::random_operator::Setup;
+use crate::random_plan;
 use crate::run::Keep;
 use crm_core::rules::Rule;
 
@@ -60,8 +61,8 @@ impl Broken {
     pub fn at(&self, runner: &Runner, seed: u64) -> Result<Option<Violation>, String> {
         let verdict = match self.place {
             Hunt::Drawn(name, profile) => {
-                let layout = layouts::find(name).ok_or_else(|| format!("no layout {name}"))?;
-                runner.run(&Plan::draw(seed, layout, profile), Keep::Nothing)?
+                let layout = catalogue::find(name).ok_or_else(|| format!("no layout {name}"))?;
+                runner.run(&random_plan::draw(seed, layout, profile), Keep::Nothing)?
             }
             Hunt::Directed(course) => runner.direct(course, seed, Keep::Nothing)?.1,
         };

@@ -5,6 +5,7 @@ use crate::directed::{Course, Cuts, Tally};
 use crate::fault_plan::{Plan, Profile};
 use crate::ground_truth::Violation;
 use crate::layouts::Layout;
+use crate::random_plan;
 use crate::run::{Keep, Verdict, run};
 use crate::shrink::shrink;
 use crate::world::Figures;
@@ -102,10 +103,10 @@ pub fn campaign(order: &Campaign, runner: &Runner) -> Result<Totals, String> {
     let layouts = order.layouts.len() as u64;
     run_all(order, order.seeds.saturating_mul(layouts), &|number| {
         let layout = order.layouts[(number % layouts) as usize];
-        let plan = Plan::draw(order.from + number / layouts, layout, order.profile);
+        let plan = random_plan::draw(order.from + number / layouts, layout, order.profile);
         let plan = match order.breaks {
             None => plan,
-            Some(assumption) => plan.lacking(assumption),
+            Some(assumption) => random_plan::break_assumption(plan, assumption),
         };
         runner.run(&plan, Keep::Nothing).map(|verdict| (plan, verdict))
     })

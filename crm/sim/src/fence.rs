@@ -219,7 +219,7 @@ mod tests {
     #[test]
     fn success_is_reported_only_after_execution() {
         let mut random = Random::new(5);
-        let pair = crate::layouts::parse(&crate::layouts::find("pair").unwrap().text()).unwrap();
+        let pair = crate::layouts::parse(&crate::layouts::samples::PAIR.text()).unwrap();
         let spec = pair.fencing.all_devices().next().unwrap().clone();
         let moods = [
             Device::Good,

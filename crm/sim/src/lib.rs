@@ -31,6 +31,7 @@ mod planned_work;
 pub mod queue;
 pub mod random;
 pub mod random_operator;
+pub mod random_plan;
 pub mod rehearse;
 pub mod run;
 pub mod scenario;
@@ -69,4 +70,5 @@ mod node_shell;
 mod observe;
 mod operator;
 
+pub use layouts::catalogue;
 pub use run::{Keep, Verdict, run};

@@ -5,9 +5,11 @@ use crm_sim::assumptions::{ASSUMPTIONS, Assumption};
 use crm_sim::broken_rules::{self, Broken};
 use crm_sim::campaign::{Campaign, Failure, Runner, Totals, campaign, directed_campaign};
 use crm_sim::campaign_progress::Ledger;
+use crm_sim::catalogue::{self, LARGE, LAYOUTS};
 use crm_sim::directed::{COURSES, Course, Cuts, Tally};
-use crm_sim::fault_plan::{PROFILES, Plan, Profile};
-use crm_sim::layouts::{self, LARGE, LAYOUTS, Layout};
+use crm_sim::fault_plan::{PROFILES, Profile};
+use crm_sim::layouts::Layout;
+use crm_sim::random_plan;
 use crm_sim::report;
 use crm_sim::run::Keep;
 use std::path::{Path, PathBuf};
@@ -133,10 +135,10 @@ fn work(arguments: &Arguments) -> Result<bool, String> {
         let [layout] = layouts[..] else {
             return Err("--trace needs one layout\nhint: add --layout NAME".to_owned());
         };
-        let plan = Plan::draw(seed, layout, profile);
+        let plan = random_plan::draw(seed, layout, profile);
         let plan = match breaks {
             None => plan,
-            Some(assumption) => plan.lacking(assumption),
+            Some(assumption) => random_plan::break_assumption(plan, assumption),
         };
         let verdict = runner.run(&plan, Keep::Whole)?;
         print!("{}", report::whole(&plan, &verdict));
@@ -276,7 +278,7 @@ fn chosen(arguments: &Arguments) -> Result<Vec<Layout>, String> {
         Some(names) => names
             .split(',')
             .map(|name| {
-                layouts::find(name).ok_or_else(|| {
+                catalogue::find(name).ok_or_else(|| {
                     format!("no layout is called `{name}`\nhint: crm-sim --list-layouts")
                 })
             })

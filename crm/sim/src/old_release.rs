@@ -97,49 +97,16 @@ impl World {
 #[cfg(test)]
 mod tests {
     use crate::clock::SECOND;
-    use crate::fault_plan::{Plan, Profile};
-    use crate::faults::Kind;
-    use crate::layouts::{self, LAYOUTS};
+    use crate::layouts::samples;
     use crate::trace::Trace;
     use crate::world::World;
-
-    /// Else a campaign shows nothing about them.
-    #[test]
-    fn clusters_of_both_releases_are_drawn_and_upgraded() {
-        let (mut mixed, mut upgrades) = (0, 0);
-        // The first release cannot read a layout with needs, a witness store, or `wait_for`.
-        let newer = [
-            crate::needs::PAIR,
-            crate::needs::TRIO,
-            crate::database::revisions::QUORUM,
-            crate::database::revisions::MIXED,
-        ];
-        let mut known = LAYOUTS.to_vec();
-        known.retain(|it| !it.store && !newer.map(Some).contains(&it.file));
-        for seed in 0..1000 {
-            let plan = Plan::draw(seed, known[seed as usize % known.len()], None);
-            let count =
-                plan.faults.iter().filter(|f| matches!(f.kind, Kind::Upgrade { .. })).count();
-            let world = World::new(plan, Trace::default()).expect("a world");
-            if world.machines.iter().any(|machine| machine.former) {
-                mixed += 1;
-                upgrades += count;
-            }
-            if mixed > 100 && upgrades > 50 {
-                return;
-            }
-        }
-        panic!("only {mixed} mixed clusters and {upgrades} upgrades");
-    }
 
     /// Inside it is the present program, which would count itself among those who understand what
     /// is newer.
     #[test]
     fn the_first_release_writes_nothing_newer_itself() {
         for former in [None, Some(0), Some(1)] {
-            let layout = layouts::find("pair").expect("it is there");
-            let plan = Plan::draw(1, layout, Some(Profile::Calm));
-            let mut world = World::new(plan, Trace::default()).expect("a world");
+            let mut world = World::new(samples::calm_plan(), Trace::default()).expect("a world");
             if let Some(seat) = former {
                 world.machines[seat].former = true;
             }
@@ -153,8 +120,7 @@ mod tests {
 
     #[test]
     fn a_machine_goes_back_to_the_first_release_only_while_it_can_read_its_store() {
-        let plan = Plan::draw(1, layouts::find("pair").expect("it is there"), None);
-        let mut world = World::new(plan, Trace::default()).expect("a world");
+        let mut world = World::new(samples::calm_plan(), Trace::default()).expect("a world");
         world.machines[0].was_former = true;
         for former in [true, false] {
             world.machines[1].upgraded = true;

@@ -61,7 +61,7 @@ pub(crate) fn finish(mut world: World) -> Verdict {
 
     Verdict {
         violation: world.ghost.violation.take(),
-        figures: world.take_figures(),
+        figures: take_figures(&mut world),
         digest: world.trace.digest(),
         led: false,
         lines: world.trace.lines(),
@@ -78,12 +78,10 @@ pub(crate) fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     })
 }
 
-impl World {
-    fn take_figures(&mut self) -> Figures {
-        self.expect_checks();
-        self.figures.elections = self.ghost.coordinators.len() as u64;
-        std::mem::take(&mut self.figures)
-    }
+fn take_figures(world: &mut World) -> Figures {
+    world.expect_checks();
+    world.figures.elections = world.ghost.coordinators.len() as u64;
+    std::mem::take(&mut world.figures)
 }
 
 /// A run that needs more than this is caught in a loop.

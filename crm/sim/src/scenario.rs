@@ -5,9 +5,9 @@
 //! [`crate::scenario_commands`].
 
 use crate::agents::State;
+use crate::catalogue;
 use crate::clock::Micros;
 use crate::fault_plan::{Begin, Plan, Profile};
-use crate::layouts;
 use crate::scenario_commands::{self, Misread, Step};
 use crate::trace::{Entry, Trace};
 use crate::world::World;
@@ -73,7 +73,7 @@ impl Stage {
     }
 
     fn cluster(&mut self, name: &str, rest: &[&str]) -> Result<String, String> {
-        let layout = layouts::find(name).ok_or_else(|| format!("no layout is called {name}"))?;
+        let layout = catalogue::find(name).ok_or_else(|| format!("no layout is called {name}"))?;
         let seed = rest.first().and_then(|word| word.strip_prefix("seed=")).unwrap_or("1");
         let plan = Plan {
             seed: seed.parse().map_err(|_| format!("expected seed=NUMBER, found {seed}"))?,

@@ -381,7 +381,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Step, Misread> {
-        let cluster = crate::layouts::parse(&crate::layouts::find("pair").unwrap().text()).unwrap();
+        let cluster = crate::layouts::parse(&crate::layouts::samples::PAIR.text()).unwrap();
         Step::read(&text.split_whitespace().collect::<Vec<_>>(), &cluster)
     }
 
@@ -424,7 +424,7 @@ mod tests {
     #[test]
     fn r12_a_decision_keeps_the_evidence_of_both_sides() {
         use crate::rehearse::Subject;
-        let subject = Subject::new(&crate::layouts::find("pair").unwrap().text()).unwrap();
+        let subject = Subject::new(&crate::layouts::samples::PAIR.text()).unwrap();
         let told = crate::rehearse::decisions(&subject, "crash alpha", "beta", "db").unwrap();
         let last = told.last().unwrap();
         for part in ["alpha: silent for ", "proved dead by its device", "beta: the coordinator"] {

@@ -7,27 +7,19 @@
 //! of a machine with two supplies answers queries while it has power.
 
 use crate::clock::{MILLI, Micros, SECOND};
-use crate::fault_plan::{Begin, Plan, Profile, START};
-use crate::faults::{Fault, Kind};
 use crate::fence::{Course, Device};
-use crate::layouts::Layout;
-use crate::network::Path;
 use crate::queue::{Happening, Seat};
-use crate::random::Random;
 use crate::world::World;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::FenceDevice;
 use crm_core::types::id::{Digest, NodeId};
 use crm_core::{Input, Order};
 
-const SUPPLIES: [&str; 2] = ["a", "b"];
+pub const SUPPLIES: [&str; 2] = ["a", "b"];
 /// As in the daemon.
 const FIRST_CHECK: Micros = 500 * MILLI;
 /// More often than in the daemon, so that checks meet more faults.
 const BETWEEN_CHECKS: Micros = 7 * SECOND;
-
-/// The layout with two power supplies in each machine.
-pub(crate) const TWO_SUPPLIES: &str = include_str!("two-supplies.yaml");
 
 #[derive(Clone, Debug, Default)]
 pub struct Wiring {
@@ -42,41 +34,6 @@ pub struct Wiring {
     stored: SortedSet<(NodeId, NodeId, Digest)>,
     /// When a daemon next checks the devices of a machine.
     due: SortedMap<(Seat, Seat), Micros>,
-}
-
-/// Adds faults of the wiring to a plan. They have their own dice, so that all else is drawn as
-/// before.
-pub(crate) fn draw(random: &mut Random, plan: &mut Plan) {
-    let Layout { nodes, device: true, file, .. } = plan.layout else { return };
-    if plan.profile == Profile::Calm {
-        return;
-    }
-    if plan.begin != Begin::Joined && random.chance(100) {
-        let (target, lasts) = (random.index(nodes.len()), random.between(START, 3 * plan.heals));
-        plan.faults.push(Fault { at: 0, lasts, kind: Kind::Miswired { target } });
-        isolate(random, plan, target);
-    }
-    if file == Some(TWO_SUPPLIES) && random.chance(400) {
-        let target = random.index(nodes.len());
-        isolate(random, plan, target);
-    }
-    for _ in 0..if file == Some(TWO_SUPPLIES) { random.below(3) } else { 0 } {
-        let (target, supply) = (random.index(nodes.len()), SUPPLIES[random.index(2)]);
-        let (at, lasts) =
-            (random.between(START / 2, plan.heals), random.spread(SECOND, 60 * SECOND));
-        plan.faults.push(Fault { at, lasts, kind: Kind::OutletOff { target, supply } });
-    }
-}
-
-/// A machine is cut off from the others and from their devices, so that its own devices decide.
-fn isolate(random: &mut Random, plan: &mut Plan, seat: Seat) {
-    let (at, lasts) = (random.between(START, plan.heals), random.between(10 * SECOND, 40 * SECOND));
-    for other in (0..plan.layout.machines().len()).filter(|other| *other != seat) {
-        let paths = [(seat, other), (other, seat)].map(|(from, to)| Path { from, to, link: None });
-        let kinds =
-            [Kind::Cut(paths.into()), Kind::Device { target: other, device: Device::Fails }];
-        plan.faults.extend(kinds.map(|kind| Fault { at, lasts, kind }));
-    }
 }
 
 fn is_outlet(device: &FenceDevice) -> bool {

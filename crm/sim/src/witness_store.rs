@@ -3,10 +3,7 @@
 //!
 //! In the network it has the seat after the last machine, so a cut can separate a node from it.
 
-use crate::clock::{MILLI, Micros, SECOND};
-use crate::fault_plan::{Plan, Profile, START};
-use crate::faults::{Fault, Kind};
-use crate::network::Path;
+use crate::clock::{MILLI, Micros};
 use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::world::World;
@@ -23,7 +20,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// How many earlier values can be restored.
-const BACKUPS_MAX: usize = 8;
+pub const BACKUPS_MAX: usize = 8;
 
 /// How a store misbehaves. The rates are per thousand requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -275,38 +272,5 @@ impl World {
             *self.figures.faults.entry("store-went-back").or_default() += 1;
             self.store.restore(writes);
         }
-    }
-}
-
-/// Adds the faults of the store to a plan. Most of them come with a fault that makes a node need it.
-pub(crate) fn draw(random: &mut Random, plan: &mut Plan) {
-    if !plan.layout.store || plan.profile == Profile::Calm {
-        return;
-    }
-    let (nodes, store) = (plan.layout.nodes.len(), plan.layout.machines().len());
-    let both = |a, b| [(a, b), (b, a)].map(|(from, to)| Path { from, to, link: None });
-    for _ in 0..random.between(1, 7) {
-        let at = START + random.below(plan.heals - START);
-        let (seat, lasts) = (random.index(nodes), random.spread(SECOND, 60 * SECOND));
-        let mut rate = || if random.chance(500) { random.spread(20, 700) } else { 0 };
-        let [lost, rejected, unanswered, twice, late] = [(); 5].map(|()| rate());
-        let delay = random.spread(100 * MILLI, 20 * SECOND);
-        let kind = match random.below(12) {
-            0 => Kind::StoreEmptied,
-            1 => Kind::StoreRestored { writes: 1 + random.index(BACKUPS_MAX) },
-            2 => Kind::Store(Trouble::DOWN),
-            3 | 4 => Kind::Cut(both(seat, store).to_vec()),
-            5 => Kind::Cut(vec![Path { from: store, to: seat, link: None }]),
-            _ => Kind::Store(Trouble { lost, rejected, unanswered, twice, late, delay }),
-        };
-        plan.faults.push(Fault { at, lasts, kind });
-        let others = (0..nodes).filter(|other| *other != seat);
-        let kind = match random.below(4) {
-            0 => continue,
-            1 => Kind::Crash { seat: random.index(nodes) },
-            _ => Kind::Cut(others.flat_map(|other| both(seat, other)).collect()),
-        };
-        let at = (at + random.below(8 * SECOND) - 4 * SECOND).min(plan.heals - 1);
-        plan.faults.push(Fault { at, lasts: random.spread(2 * SECOND, 60 * SECOND), kind });
     }
 }

@@ -2,33 +2,12 @@
 //! The operator who has to choose after a restore is here too.
 
 use super::{Database, WRITE};
-use crate::clock::{Micros, SECOND};
-use crate::fault_plan::{Plan, Profile, START};
-use crate::faults::{Fault, Kind};
 use crate::queue::Seat;
-use crate::random::Random;
 use crate::world::World;
 use crm_core::data::command::ServiceStep;
 use crm_core::data::operation::Action;
 use crm_core::data::replication::{Data, Ledger};
 use crm_core::rules::Rule;
-
-/// Adds restores and clones to the plan of a layout with a managed database.
-pub(crate) fn draw(random: &mut Random, plan: &mut Plan) {
-    let has_database = plan.layout.file.is_some_and(|file| file.contains("agent: pgsql"));
-    if !has_database || plan.profile == Profile::Calm {
-        return;
-    }
-    for _ in 0..random.below(4) {
-        let seat = random.index(plan.layout.nodes.len());
-        let at: Micros = START + random.below(plan.heals - START);
-        let kind = match random.chance(600) {
-            true => Kind::RestoredDatabase { seat, writes: random.below(20) },
-            false => Kind::ClonedDatabase,
-        };
-        plan.faults.push(Fault { at, lasts: random.spread(2 * SECOND, 60 * SECOND), kind });
-    }
-}
 
 impl World {
     fn committed_ledger(&self, database: &Database) -> Option<Ledger> {

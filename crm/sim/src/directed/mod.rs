@@ -54,7 +54,7 @@ impl Course {
     pub fn layout(self) -> Result<Layout, String> {
         let name = self.layout_name();
         layouts::find(name)
-            .or_else(|| crate::layouts::find(name))
+            .or_else(|| crate::catalogue::find(name))
             .ok_or_else(|| format!("no layout is called `{name}`"))
     }
 

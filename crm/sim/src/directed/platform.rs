@@ -2,9 +2,10 @@
 //! default times.
 
 use super::driver::{Driver, FOR_LONG, leader, owner};
+use crate::catalogue::LAYOUTS;
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::faults::{Kind, Wish};
-use crate::layouts::{LAYOUTS, Layout};
+use crate::layouts::Layout;
 use crate::queue::Seat;
 use crate::world::World;
 use crm_config::{AfterPause, pause_limits};

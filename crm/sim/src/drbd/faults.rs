@@ -1,13 +1,8 @@
 //! The faults of DRBD's links and disks, and of the watchdogs and clocks that R46 does not trust.
 
-use crate::clock::{MILLI, SECOND};
-use crate::fault_plan::{Plan, Profile, START};
-use crate::faults::{Fault, Kind};
+use crate::faults::Kind;
 use crate::queue::Seat;
-use crate::random::Random;
 use crate::world::World;
-
-pub(crate) const LAYOUT: &str = include_str!("pair.yaml");
 
 /// `volume` is a position among all groups' DRBD resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,40 +32,6 @@ pub enum DrbdFault {
     StuckWatchdog {
         seat: Seat,
     },
-}
-
-/// Adds bursts of faults, so that they meet each other within one takeover.
-pub(crate) fn draw(random: &mut Random, plan: &mut Plan) {
-    if plan.layout.file != Some(LAYOUT) || plan.profile == Profile::Calm {
-        return;
-    }
-    for _ in 0..random.between(1, 5) {
-        let (mut at, owner) = (random.between(START, plan.heals), random.index(2));
-        let volume = random.index(3);
-        let silence = match random.below(3) {
-            0 => Kind::Crash { seat: owner },
-            1 => Kind::Freeze { seat: owner },
-            _ => Kind::Pause { seat: owner, ticks: 0 },
-        };
-        plan.faults.push(Fault { at, lasts: random.spread(SECOND, 40 * SECOND), kind: silence });
-
-        for _ in 0..random.below(5) {
-            let seat = if random.chance(700) { 1 - owner } else { owner };
-            let kind = match random.below(8) {
-                0 => Kind::Crash { seat },
-                1 => Kind::DaemonCrash { seat },
-                2 => Kind::Drbd(DrbdFault::LinkCut { volume }),
-                3 => Kind::Drbd(DrbdFault::CutAtResyncEnd { volume }),
-                4 | 5 => Kind::Drbd(DrbdFault::DiskFails { seat, volume }),
-                _ => Kind::Drbd(DrbdFault::StuckWatchdog { seat: owner }),
-            };
-            let is_brief =
-                matches!(kind, Kind::Crash { .. } | Kind::Drbd(DrbdFault::DiskFails { .. }));
-            let least = if is_brief { 50 * MILLI } else { 2 * SECOND };
-            plan.faults.push(Fault { at, lasts: random.spread(least, 30 * SECOND), kind });
-            at += random.spread(10 * MILLI, 4 * SECOND);
-        }
-    }
 }
 
 impl World {

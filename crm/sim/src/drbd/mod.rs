@@ -6,7 +6,6 @@ mod faults;
 mod volume;
 
 pub use faults::DrbdFault;
-pub(crate) use faults::{LAYOUT, draw};
 
 use crate::agents::Key;
 use crate::clock::{MILLI, Micros};

@@ -1,6 +1,19 @@
 //! The layouts that the simulator knows by name, and their groups.
 
-use super::{Layout, Shape};
+use crate::database::revisions;
+use crate::layouts::{Layout, Shape};
+
+// Random plans recognise these configurations, and add faults that only they can have.
+pub(crate) const PAIR_EARLY: &str = include_str!("../drbd/pair.yaml");
+pub(crate) const PAIR_PROXY: &str = include_str!("../needs/pair.yaml");
+pub(crate) const TRIO_NEEDS: &str = include_str!("../needs/trio.yaml");
+pub(crate) const TWO_SUPPLIES: &str = include_str!("../two-supplies.yaml");
+
+/// The layout of this name.
+#[must_use]
+pub fn find(name: &str) -> Option<Layout> {
+    LAYOUTS.iter().chain(LARGE).find(|layout| layout.name == name).copied()
+}
 
 const DB: Shape = Shape {
     name: "db",
@@ -103,7 +116,7 @@ const PROXIES: Layout = Layout {
     about: "two machines, no fencing, a proxy on both, and an address that needs it and a router",
     device: false,
     groups: &[named("front")],
-    file: Some(crate::needs::PAIR),
+    file: Some(PAIR_PROXY),
     ..POSTGRES
 };
 
@@ -209,7 +222,7 @@ pub const LAYOUTS: &[Layout] = &[
         watchdog: false,
         device: true,
         groups: &[named("db"), named("files")],
-        file: Some(crate::wiring::TWO_SUPPLIES),
+        file: Some(TWO_SUPPLIES),
         roles: false,
         store: false,
         survives_one: true,
@@ -346,14 +359,14 @@ pub const LAYOUTS: &[Layout] = &[
         name: "pg-quorum",
         about: "a managed database on three machines; commits wait for one standby, and the primary fails back",
         nodes: &["alpha", "beta", "gamma"],
-        file: Some(crate::database::revisions::QUORUM),
+        file: Some(revisions::QUORUM),
         ..POSTGRES
     },
     Layout {
         name: "pg-mixed",
         about: "a managed database on four machines, `sync: required`; commits wait for one standby, and one is asynchronous and never promoted",
         nodes: &["alpha", "beta", "gamma", "delta"],
-        file: Some(crate::database::revisions::MIXED),
+        file: Some(revisions::MIXED),
         ..POSTGRES
     },
     PROXIES,
@@ -363,7 +376,7 @@ pub const LAYOUTS: &[Layout] = &[
         nodes: &["alpha", "beta", "gamma"],
         device: true,
         groups: &[named("db"), named("reports"), named("front")],
-        file: Some(crate::needs::TRIO),
+        file: Some(TRIO_NEEDS),
         ..PROXIES
     },
     PAIR_STORE,
@@ -385,7 +398,7 @@ pub const LARGE: &[Layout] = &[
         watchdog: true,
         device: false,
         groups: &[named("db"), named("files")],
-        file: Some(crate::drbd::LAYOUT),
+        file: Some(PAIR_EARLY),
         ..POSTGRES
     },
     Layout {
@@ -431,3 +444,23 @@ pub const LARGE: &[Layout] = &[
         survives_one: true,
     },
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::layouts::{FEWER_VOTERS, parse};
+
+    #[test]
+    fn every_layout_parses_and_every_revision_differs() {
+        for layout in LAYOUTS.iter().chain(LARGE) {
+            let cluster = parse(&layout.text()).unwrap_or_else(|e| panic!("{}: {e}", layout.name));
+            assert_eq!(cluster.nodes.len(), layout.nodes.len());
+            assert_eq!(cluster.groups.len(), layout.groups.len());
+            assert_ne!(layout.text(), layout.text_of_revision(1));
+            for revision in 1..=FEWER_VOTERS {
+                let parsed = parse(&layout.text_of_revision(revision));
+                assert!(parsed.is_ok(), "{} {revision}: {parsed:?}", layout.name);
+            }
+        }
+    }
+}

@@ -1,8 +1,8 @@
 //! Named clusters to rehearse. Each is a configuration text, as an admin would write it.
 
-mod catalogue;
-
-pub use catalogue::{LARGE, LAYOUTS};
+pub mod catalogue;
+#[cfg(test)]
+pub(crate) mod samples;
 
 use crm_core::model::{Cluster, WITNESS};
 use crm_core::types::id::NodeId;
@@ -39,12 +39,6 @@ pub struct Shape {
     pub stateless: bool,
     /// Further lines of the configuration, about where and when it runs.
     pub ties: &'static [&'static str],
-}
-
-/// The layout of this name.
-#[must_use]
-pub fn find(name: &str) -> Option<Layout> {
-    LAYOUTS.iter().chain(LARGE).find(|layout| layout.name == name).copied()
 }
 
 impl Layout {
@@ -179,33 +173,4 @@ pub fn parse(text: &str) -> Result<Cluster, String> {
         Some((known, cluster)) if known == text => Ok(cluster.clone()),
         _ => Ok(last.insert((text.to_owned(), crm_config::parse_for_core(text)?)).1.clone()),
     })
-}
-
-/// A resource for unit tests.
-#[cfg(test)]
-pub(crate) fn sample_resource() -> crm_core::model::Resource {
-    let cluster = find("single").and_then(|layout| parse(&layout.text()).ok());
-    let group = cluster.and_then(|cluster| cluster.groups.into_iter().next());
-    group
-        .and_then(|group| group.resources.into_iter().next())
-        .unwrap_or_else(|| panic!("no resource"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_layout_parses_and_every_revision_differs() {
-        for layout in LAYOUTS.iter().chain(LARGE) {
-            let cluster = parse(&layout.text()).unwrap_or_else(|e| panic!("{}: {e}", layout.name));
-            assert_eq!(cluster.nodes.len(), layout.nodes.len());
-            assert_eq!(cluster.groups.len(), layout.groups.len());
-            assert_ne!(layout.text(), layout.text_of_revision(1));
-            for revision in 1..=FEWER_VOTERS {
-                let parsed = parse(&layout.text_of_revision(revision));
-                assert!(parsed.is_ok(), "{} {revision}: {parsed:?}", layout.name);
-            }
-        }
-    }
 }

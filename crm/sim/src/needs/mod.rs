@@ -7,12 +7,8 @@ mod readiness;
 pub(crate) use liveness::NeedTrial;
 
 use crate::agents::{Key, Mood, State};
-use crate::clock::{MILLI, Micros, SECOND};
-use crate::fault_plan::{Plan, Profile, START};
-use crate::faults::{Act, Fault, Kind, Wish};
-use crate::layouts;
+use crate::clock::{MILLI, Micros};
 use crate::queue::{Happening, Seat};
-use crate::random::Random;
 use crate::world::World;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::Input;
@@ -23,9 +19,6 @@ use crm_core::data::operation::{Action, Operation};
 use crm_core::model::Group;
 use crm_core::types::id::GroupId;
 use crm_core::types::time::Time;
-
-pub(crate) const PAIR: &str = include_str!("pair.yaml");
-pub(crate) const TRIO: &str = include_str!("trio.yaml");
 
 /// The checks that one daemon runs.
 pub(crate) type Probes = SortedMap<CheckRun, (CheckOrder, RiseAndFall)>;
@@ -46,38 +39,6 @@ pub(crate) struct NodeHealth {
     starts: SortedMap<GroupId, u64>,
     pub(crate) changes: u64,
     pub(crate) trial: Option<NeedTrial>,
-}
-
-/// Adds the faults and commands that only a layout with needs can have.
-pub(crate) fn draw(random: &mut Random, plan: &mut Plan) {
-    let file = plan.layout.file.filter(|file| [PAIR, TRIO].contains(file));
-    let Some(Ok(cluster)) = file.filter(|_| plan.profile != Profile::Calm).map(layouts::parse)
-    else {
-        return;
-    };
-    for _ in 0..random.between(1, 8) {
-        let (seat, which) = (random.index(cluster.nodes.len()), random.index(8));
-        let check = random.index(cluster.checks.len());
-        let kind = match random.below(6) {
-            0 | 1 => Kind::CheckFails { seat: Some(seat), check },
-            2 => Kind::CheckFails { seat: None, check },
-            3 => Kind::Hangs { seat, which },
-            4 => Kind::DeadService { seat, service: random.index(cluster.everywhere.len()) },
-            _ => Kind::Unready { seat },
-        };
-        let at = random.between(START / 2, plan.heals);
-        plan.faults.push(Fault { at, lasts: random.spread(300 * MILLI, 60 * SECOND), kind });
-    }
-    for _ in 0..random.below(4) {
-        let group = cluster.groups.len() + random.index(cluster.everywhere.len());
-        let wish = match random.below(4) {
-            0 => Wish::Stop { group },
-            1 => Wish::Start { group },
-            _ => Wish::Restart { group },
-        };
-        let (at, seat) = (random.between(START, plan.heals), random.index(cluster.nodes.len()));
-        plan.acts.push(Act { at, seat, wish });
-    }
 }
 
 impl World {

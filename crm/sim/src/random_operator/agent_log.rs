@@ -1,13 +1,41 @@
 //! The calls of the simulated agents, as the random operator's judge needs them.
 
-use super::{Call, Instance, NODES, setup};
 use crate::agents::{Key, State};
 use crate::queue::Seat;
 use crate::world::World;
 use crm_collections::SortedMap;
 use crm_core::data::operation::{Action, Operation};
-use crm_core::data::replication::PRIMARY;
+use crm_core::data::replication;
 use crm_core::types::id::ResourceId;
+
+/// The nodes of a cluster whose calls are logged, by seat. The random operator sometimes removes
+/// the last node and adds it again. A pair has only the first two.
+pub const NODES: [&str; 3] = ["alpha", "beta", "gamma"];
+
+/// The resource numbers under which the log shows the two roles of the database's server.
+pub const PRIMARY: u64 = 9000;
+pub const STANDBY: u64 = 9001;
+
+/// A resource on a node, as its agent knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Instance {
+    pub node: String,
+    pub resource: u64,
+    pub version: u64,
+}
+
+/// A start, or the stop of something that ran.
+#[derive(Clone, Debug)]
+pub struct Call {
+    pub starts: bool,
+    /// It is a start that the configuration makes fail.
+    pub fails: bool,
+    /// It is a start that has not completed. The stop after it is not listed.
+    pub is_incomplete: bool,
+    pub instance: Instance,
+    /// The nodes with other instances of the resource at that moment.
+    pub others: Vec<String>,
+}
 
 /// What the agents would write into their logs.
 #[derive(Clone, Debug, Default)]
@@ -88,7 +116,7 @@ impl World {
         here.find(|(_, it)| Some(&it.resource) == number).map_or(key, |((_, name), _)| name.clone())
     }
 
-    pub(super) fn running_instances(&self) -> Vec<Instance> {
+    pub fn running_instances(&self) -> Vec<Instance> {
         let logged = self.agent_log.iter().flat_map(|log| &log.instances);
         let working = logged.filter(|((seat, key), _)| self.works(*seat, key));
         let servers = (0..self.machines.len())
@@ -96,22 +124,24 @@ impl World {
         working.map(|(_, it)| it.clone()).chain(servers).collect()
     }
 
-    pub(super) fn stale_instances(&self) -> Vec<Instance> {
+    pub fn stale_instances(&self) -> Vec<Instance> {
         let disks = self.mirrors.stale_copies().filter_map(|(id, seat)| {
             Some(Instance { node: NODES[seat].to_owned(), resource: number_of(id)?, version: 0 })
         });
         let is_stale = |seat: &Seat| self.databases.iter().any(|it| !it.is_current(*seat));
-        let servers = (0..self.machines.len()).filter(is_stale).map(|seat| server(seat, PRIMARY));
+        let servers = (0..self.machines.len())
+            .filter(is_stale)
+            .map(|seat| server(seat, replication::PRIMARY));
         disks.chain(servers).collect()
     }
 }
 
 impl AgentLog {
-    pub(super) fn take_calls(&mut self) -> Vec<Call> {
+    pub fn take_calls(&mut self) -> Vec<Call> {
         std::mem::take(&mut self.calls)
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.calls.len()
     }
 }
@@ -121,6 +151,6 @@ fn number_of(resource: &ResourceId) -> Option<u64> {
 }
 
 fn server(seat: Seat, role: &str) -> Instance {
-    let resource = if role == PRIMARY { setup::PRIMARY } else { setup::STANDBY };
+    let resource = if role == replication::PRIMARY { PRIMARY } else { STANDBY };
     Instance { node: NODES[seat].to_owned(), resource, version: 0 }
 }

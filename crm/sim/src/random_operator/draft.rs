@@ -1,10 +1,7 @@
 //! A configuration as the random operator sees it, and its text.
 
-use super::{Instance, Setup};
+use super::{Instance, NODES, Setup};
 use std::fmt::Write;
-
-/// The last node is sometimes removed, and added again. A pair never has it.
-pub const NODES: [&str; 3] = ["alpha", "beta", "gamma"];
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Draft {

@@ -1,6 +1,7 @@
 //! Edits with `--revert-on-failure`, many of which cannot work (R42).
 
-use super::draft::{Draft, NODES};
+use super::NODES;
+use super::draft::Draft;
 use super::moment::Moment;
 use super::{Finding, Operated, Operator, observe, text_of};
 use crm_core::data::command::Command;

@@ -2,7 +2,7 @@
 //!
 //! The operator and its judge know the cluster only through [`Operated`].
 
-pub(crate) mod agent_log;
+pub mod agent_log;
 mod draft;
 mod edits;
 mod guarded_edits;
@@ -12,7 +12,7 @@ mod reboots;
 mod setup;
 pub(crate) mod simulated;
 
-pub use draft::NODES;
+pub use agent_log::{Call, Instance, NODES};
 pub use judge::Finding;
 pub use setup::Setup;
 
@@ -33,27 +33,6 @@ use std::cell::RefCell;
 
 /// Of a thousand commands, so many are followed by another one before the cluster rests.
 const HURRIED: u64 = 150;
-
-/// A resource on a node, as its agent knows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Instance {
-    pub node: String,
-    pub resource: u64,
-    pub version: u64,
-}
-
-/// A start, or the stop of something that ran.
-#[derive(Clone, Debug)]
-pub struct Call {
-    pub starts: bool,
-    /// It is a start that the configuration makes fail.
-    pub fails: bool,
-    /// It is a start that has not completed. The stop after it is not listed.
-    pub is_incomplete: bool,
-    pub instance: Instance,
-    /// The nodes with other instances of the resource at that moment.
-    pub others: Vec<String>,
-}
 
 /// The cluster that the operator works on. It begins without groups.
 pub trait Operated {
@@ -222,7 +201,7 @@ impl<C: Operated> Operator<'_, C> {
             }
         }
         if after.draft.database_version != before.draft.database_version {
-            after.requested.insert(setup::PRIMARY);
+            after.requested.insert(agent_log::PRIMARY);
         }
 
         let step = self.step(before, &after, has_fault)?;

@@ -2,8 +2,8 @@
 //! whether a failback is pending, and which stale marks no check can lift.
 
 use super::Instance;
+use super::agent_log::{PRIMARY, STANDBY};
 use super::draft::{Agent, Draft, Role, Tie, Unit};
-use super::setup::{PRIMARY, STANDBY};
 use crm_collections::SortedSet;
 use crm_core::data::status::{Reason, Status};
 use crm_core::types::id::GroupId;

@@ -1,10 +1,7 @@
 //! The kinds of cluster on which the random operator works, and their first configurations.
 
+use super::agent_log::PRIMARY;
 use super::draft::{Agent, Draft, Resource, Role, Tie, Unit};
-
-/// The numbers by which the calls name the two roles of the database's server.
-pub(super) const PRIMARY: u64 = 9000;
-pub(super) const STANDBY: u64 = 9001;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Setup {

@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_call_that_goes_well_ends_before_its_timeout() {
-        let mut resource = crate::layouts::sample_resource();
+        let mut resource = crate::layouts::samples::resource();
         resource.agent.name = "mysql".to_owned();
         resource.timeouts.start = Span::secs(10);
         assert_eq!(of(&resource, Action::Start), (2 * SECOND, 8 * SECOND));

@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     fn subject() -> Subject {
-        Subject::new(&crate::layouts::find("pair").unwrap().text()).unwrap()
+        Subject::new(&crate::layouts::samples::PAIR.text()).unwrap()
     }
 
     #[test]

@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn token_round_trips() {
-        let subject = Subject::new(&crate::layouts::find("trio").unwrap().text()).unwrap();
+        let subject = Subject::new(&crate::layouts::samples::TRIO.text()).unwrap();
         let faults = single_faults::single(&subject);
         for fault in &faults {
             let case = Case { faults: vec![fault.clone(), faults[0].clone()], seed: 9 };
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn invalid_token_is_refused() {
-        let subject = Subject::new(&crate::layouts::find("pair").unwrap().text()).unwrap();
+        let subject = Subject::new(&crate::layouts::samples::PAIR.text()).unwrap();
         for text in [
             "",
             "x",

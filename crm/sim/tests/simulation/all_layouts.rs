@@ -1,9 +1,9 @@
 //! The product's own rules keep every promise, on every layout; and the same seed is the same run.
 
 use crm_sim::campaign::{Campaign, Runner, campaign, directed_campaign};
+use crm_sim::catalogue::{self, LAYOUTS};
 use crm_sim::directed::{COURSES, Course};
-use crm_sim::fault_plan::Plan;
-use crm_sim::layouts::{self, LAYOUTS};
+use crm_sim::random_plan;
 use crm_sim::report;
 use crm_sim::{Keep, run};
 use std::time::{Duration, Instant};
@@ -40,7 +40,7 @@ fn groups_follow_their_needs_after_failing_checks_dead_services_and_unready_node
     let mut faults = crm_collections::SortedMap::new();
     for layout in ["pair-proxy", "trio-needs"] {
         for seed in SEEDS..SEEDS + 8 {
-            let plan = Plan::draw(seed, layouts::find(layout).unwrap(), None);
+            let plan = random_plan::draw(seed, catalogue::find(layout).unwrap(), None);
             let verdict = Runner::sound().run(&plan, Keep::Nothing).unwrap();
             assert_eq!(verdict.violation, None, "{layout}, seed {seed}");
             assert_eq!(verdict.figures.faults.get("need-trial"), Some(&1));
@@ -55,7 +55,7 @@ fn groups_follow_their_needs_after_failing_checks_dead_services_and_unready_node
 /// As many voters as there may be.
 #[test]
 fn every_promise_is_kept_with_seven_voters() {
-    let plan = Plan::draw(0, layouts::find("seven").unwrap(), None);
+    let plan = random_plan::draw(0, catalogue::find("seven").unwrap(), None);
     let verdict = Runner::sound().run(&plan, Keep::Nothing).unwrap();
     assert_eq!(verdict.violation, None);
     assert!(verdict.figures.commits > 0, "{:?}", verdict.figures);
@@ -65,7 +65,7 @@ fn every_promise_is_kept_with_seven_voters() {
 #[test]
 fn a_primary_that_is_wanted_back_while_it_stops_runs_again() {
     for (seed, layout) in [(104, "pg-pair"), (116, "pg-pair"), (177, "pg-required")] {
-        let plan = Plan::draw(seed, layouts::find(layout).unwrap(), None);
+        let plan = random_plan::draw(seed, catalogue::find(layout).unwrap(), None);
         assert_eq!(Runner::sound().run(&plan, Keep::Nothing).unwrap().violation, None);
     }
 }
@@ -73,7 +73,7 @@ fn a_primary_that_is_wanted_back_while_it_stops_runs_again() {
 /// The operator chooses a standby that has never seen the timeline which two other standbys follow.
 #[test]
 fn standbys_take_a_new_copy_when_a_promotion_reuses_the_number_of_their_timeline() {
-    let plan = Plan::draw(57, layouts::find("pg-mixed").unwrap(), None);
+    let plan = random_plan::draw(57, catalogue::find("pg-mixed").unwrap(), None);
     assert_eq!(Runner::sound().run(&plan, Keep::Nothing).unwrap().violation, None);
 }
 
@@ -105,12 +105,12 @@ fn a_campaign_begins_no_run_after_its_time() {
 #[test]
 fn the_same_seed_is_the_same_run() {
     for (seed, layout) in [(1, "pair"), (2, "trio"), (3, "five"), (4, "pair-stateless")] {
-        let plan = Plan::draw(seed, layouts::find(layout).unwrap(), None);
+        let plan = random_plan::draw(seed, catalogue::find(layout).unwrap(), None);
         let first = run(&plan, Keep::Whole).unwrap();
         let second = run(&plan, Keep::Whole).unwrap();
         assert_eq!(first.lines, second.lines);
         assert_eq!((first.digest, first.figures.events), (second.digest, second.figures.events));
-        let other = Plan::draw(seed + 100, layouts::find(layout).unwrap(), None);
+        let other = random_plan::draw(seed + 100, catalogue::find(layout).unwrap(), None);
         assert_ne!(run(&other, Keep::Nothing).unwrap().digest, first.digest);
     }
 }
@@ -132,7 +132,7 @@ fn r46_no_completed_write_is_lost_whatever_clocks_and_watchdogs_do() {
         follow(*course, 0..12);
     }
     for seed in 0..40 {
-        let plan = Plan::draw(seed, layouts::find("pair-early").unwrap(), None);
+        let plan = random_plan::draw(seed, catalogue::find("pair-early").unwrap(), None);
         assert_eq!(Runner::sound().run(&plan, Keep::Nothing).unwrap().violation, None, "{seed}");
     }
 }

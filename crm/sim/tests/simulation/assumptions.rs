@@ -2,16 +2,17 @@
 //! plans pass where it holds.
 
 use crm_sim::assumptions::Assumption;
-use crm_sim::fault_plan::Plan;
-use crm_sim::layouts;
+use crm_sim::catalogue;
+use crm_sim::random_plan;
 use crm_sim::{Keep, run};
 
 fn falls(name: &str, layout: &str, seeds: std::ops::Range<u64>, promises: &[&str]) {
-    let layout = layouts::find(layout).unwrap();
+    let layout = catalogue::find(layout).unwrap();
     let assumption = Assumption::find(name).unwrap();
     for seed in seeds {
-        let plan = Plan::draw(seed, layout, None);
-        let without = run(&plan.clone().lacking(assumption), Keep::Nothing).unwrap();
+        let plan = random_plan::draw(seed, layout, None);
+        let without =
+            run(&random_plan::break_assumption(plan.clone(), assumption), Keep::Nothing).unwrap();
         let Some(violation) = without.violation else { continue };
         if promises.contains(&violation.invariant) {
             let sound = run(&plan, Keep::Nothing).unwrap();

@@ -3,10 +3,11 @@
 use crm_core::data::status::{Status, Warning};
 use crm_core::data::witness_store::StoreFault;
 use crm_core::types::id::StoreId;
+use crm_sim::catalogue;
 use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::fault_plan::{Begin, Plan, Profile};
 use crm_sim::faults::{Act, Fault, Kind, Wish};
-use crm_sim::layouts::{self, Layout, WITHOUT_STORE};
+use crm_sim::layouts::{Layout, WITHOUT_STORE};
 use crm_sim::network::Path;
 use crm_sim::queue::{Happening, Seat};
 use crm_sim::trace::Trace;
@@ -135,7 +136,7 @@ impl Pair {
 }
 
 fn named(name: &str) -> Layout {
-    layouts::find(name).unwrap()
+    catalogue::find(name).unwrap()
 }
 
 fn pair(latency: Micros) -> Pair {

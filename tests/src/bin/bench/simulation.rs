@@ -2,7 +2,7 @@
 
 use crate::table::Table;
 use crm_sim::campaign::{Campaign, Runner, campaign};
-use crm_sim::layouts::LAYOUTS;
+use crm_sim::catalogue::LAYOUTS;
 use std::time::Instant;
 
 /// Seeds on each layout in one round: some seconds of work.

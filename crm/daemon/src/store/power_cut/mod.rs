@@ -15,8 +15,10 @@ use crate::store::{Spare, StoreWriter};
 use crm_core::Input;
 use crm_core::data::record::{Failures, GrantState, Record, RoleGrant, Stored};
 use crm_core::types::id::{Epoch, GroupId, ServiceId, Stamp, StoreId, WriteId};
-use crm_sim::fault_plan::{Begin, Plan, Profile};
+use crm_sim::catalogue;
+use crm_sim::fault_plan::{Begin, Profile};
 use crm_sim::layouts;
+use crm_sim::random_plan;
 use crm_sim::trace::Trace;
 use crm_sim::world::World;
 use crm_sim::write_log::{Claim, Entry};
@@ -74,8 +76,8 @@ const RUNS: &[Run] = &[
 
 /// Each node's writes and messages in one run, followed by some records that the run lacked.
 fn diaries(run: &Run) -> Vec<Vec<Entry>> {
-    let layout = layouts::find(run.layout).expect("a layout");
-    let mut plan = Plan::draw(run.seed, layout, Some(run.profile));
+    let layout = catalogue::find(run.layout).expect("a layout");
+    let mut plan = random_plan::draw(run.seed, layout, Some(run.profile));
     plan.begin = run.begin;
     let mut world = World::new(plan, Trace::silent()).expect("a world");
     world.diary.open();

@@ -6,9 +6,9 @@ mod results;
 mod stop_causes;
 
 use super::Call;
+use super::agent_log::PRIMARY;
 use super::draft::{Tie, Unit};
 use super::moment::Moment;
-use super::setup::PRIMARY;
 use crate::coverage::Coverage;
 use crm_collections::SortedSet;
 use std::cell::RefCell;

@@ -4,8 +4,9 @@
 //! start succeeds. The node that it names is an expectation, whose hits are only counted.
 
 use super::{Excuse, Judged, PREVIEW, Step};
-use crate::random_operator::draft::{NODES, Role, Tie, Unit};
-use crate::random_operator::setup::{PRIMARY, STANDBY};
+use crate::random_operator::NODES;
+use crate::random_operator::agent_log::{PRIMARY, STANDBY};
+use crate::random_operator::draft::{Role, Tie, Unit};
 use crm_core::data::command::Command;
 use crm_core::data::preview::{GroupChange, Impact, Preview};
 use crm_core::data::status::Status;

@@ -2,8 +2,8 @@
 
 use super::{Excuse, Judged, ONLY_ONCE, REQUIRES, ROLLOUT, RUNS, SHOWN, Step};
 use crate::invariants::groups::UNFENCED;
+use crate::random_operator::agent_log::STANDBY;
 use crate::random_operator::draft::Unit;
-use crate::random_operator::setup::STANDBY;
 use crate::random_operator::{Call, Instance, Setup};
 
 impl Step<'_> {

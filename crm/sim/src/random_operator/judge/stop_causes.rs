@@ -3,8 +3,8 @@
 
 use super::{Excuse, FEW_STOPS, Judged, NO_HARM, RETRY, Step, reachable};
 use crate::random_operator::Call;
+use crate::random_operator::agent_log::{PRIMARY, STANDBY};
 use crate::random_operator::draft::{Agent, Resource, Role, Tie, Unit};
-use crate::random_operator::setup::{PRIMARY, STANDBY};
 use crm_core::data::command::Command;
 
 type Cause = Option<&'static str>;
