@@ -98,9 +98,9 @@ fuzz() {
 
 # ---------------------------------------------------------------- the simulator
 # simulator ARGUMENT...   optimised, and with the core's assertions and overflow checks
-simulator() { cargo run --quiet --profile campaign -p crm-sim --bin crm-sim -- "$@"; }
+simulator() { cargo run --quiet --profile campaign -p crm-simulation --bin crm-sim -- "$@"; }
 
-simulator_tests() { cargo test -p crm-sim --test simulation --profile campaign; }
+simulator_tests() { cargo test -p crm-simulation --test simulation --profile campaign; }
 
 short_simulation() { cargo run --quiet --bin crm-sim -- --seeds 1; }
 
@@ -122,7 +122,7 @@ long() {
 }
 
 # ---------------------------------------------------------------- real daemons in namespaces
-# Without the simulator's package, the programs cannot break a rule, just like the shipped ones.
+# Without the package crm-simulation, the programs cannot break a rule, just like the shipped ones.
 optimised() { cargo build --release -p crm-cli -p crm-daemon --bin crm --bin crmd; }
 
 # The nodes start the program for every agent call and status query. Unoptimised, that would be half of their work.

@@ -88,7 +88,8 @@ fn every_rule_has_a_test_of_its_own_name() {
 #[test]
 fn the_simulator_breaks_each_rule_of_the_least_list_within_as_many_seeds() {
     for (name, seeds) in BROKEN {
-        let rule = crm_sim::broken_rules::Broken::find(name).unwrap_or_else(|| panic!("no {name}"));
+        let rule =
+            crm_simulation::broken_rules::Broken::find(name).unwrap_or_else(|| panic!("no {name}"));
         assert!(rule.seeds <= seeds, "{name} takes {} seeds, expected {seeds}", rule.seeds);
     }
 }

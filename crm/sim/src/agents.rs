@@ -101,7 +101,7 @@ pub struct Agents {
     pub changes: u64,
     /// Counts the calls that start or stop something, and the losses of power. A `start` of a
     /// running resource only announces an address again.
-    pub(crate) disruptions: u64,
+    pub disruptions: u64,
 }
 
 impl Agents {
@@ -303,7 +303,7 @@ impl Agents {
         Some((child, result))
     }
 
-    pub(crate) fn set(&mut self, key: &Key, state: State) {
+    pub fn set(&mut self, key: &Key, state: State) {
         self.changes += u64::from(self.state(key) != state);
         self.states.insert(key.clone(), state);
     }

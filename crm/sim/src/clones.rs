@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 const PROMISE: &str = "a_clone_stays_passive_beside_its_original";
 
 #[derive(Clone)]
-pub(crate) struct ClonedNode {
+pub struct ClonedNode {
     /// The original's seat, and its boot when the clone was made.
     seat: Seat,
     boot: u32,

@@ -29,12 +29,12 @@ impl Coverage {
     }
 
     /// States that the checks apply to this run. That must not depend on what they look at.
-    pub(crate) fn expect(&mut self, checks: &[&'static str]) {
+    pub fn expect(&mut self, checks: &[&'static str]) {
         checks.iter().for_each(|check| self.of(check).runs = 1);
     }
 
     /// Counts a case. Returns whether it is to be judged.
-    pub(crate) fn count(&mut self, check: &'static str, excuse: Option<&'static str>) -> bool {
+    pub fn count(&mut self, check: &'static str, excuse: Option<&'static str>) -> bool {
         match excuse {
             Some(reason) => *self.of(check).excused.entry(reason).or_default() += 1,
             None => self.of(check).judged += 1,
@@ -42,11 +42,11 @@ impl Coverage {
         excuse.is_none()
     }
 
-    pub(crate) fn count_cause(&mut self, check: &'static str, cause: &'static str) {
+    pub fn count_cause(&mut self, check: &'static str, cause: &'static str) {
         *self.of(check).causes.entry(cause).or_default() += 1;
     }
 
-    pub(crate) fn add(&mut self, other: Coverage) {
+    pub fn add(&mut self, other: Coverage) {
         for (check, Counts { runs, judged, causes, excused }) in other.0 {
             let sum = self.of(check);
             sum.runs += runs;

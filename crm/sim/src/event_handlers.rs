@@ -17,7 +17,7 @@ use crm_core::types::id::LinkId;
 use crm_core::{FenceResult, Input, Order};
 
 impl World {
-    pub(crate) fn happen(&mut self, what: Happening) {
+    pub fn happen(&mut self, what: Happening) {
         if let Some(later) = self.stands_still(&what) {
             self.queue.push(later, what);
             return;

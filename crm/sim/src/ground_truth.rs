@@ -40,17 +40,17 @@ pub enum Belief {
 
 /// The true state of one machine's copy of replicated data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct CopyState {
+pub struct CopyState {
     /// It holds every acknowledged write.
-    pub(crate) is_complete: bool,
+    pub is_complete: bool,
     /// The clients' writes go to this copy.
-    pub(crate) is_written: bool,
+    pub is_written: bool,
     /// It receives data from the copy that is written.
-    pub(crate) is_receiving: bool,
+    pub is_receiving: bool,
     /// It has caught up, and writes wait for it if the replication is synchronous.
-    pub(crate) is_in_sync: bool,
+    pub is_in_sync: bool,
     /// It still has much to receive before a new write reaches it.
-    pub(crate) is_lagging: bool,
+    pub is_lagging: bool,
 }
 
 /// A resource on one machine.

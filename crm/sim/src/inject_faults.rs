@@ -16,7 +16,7 @@ use crm_core::types::id::{Incarnation, StoreId};
 use crm_core::{Input, Shutdown};
 
 impl World {
-    pub(crate) fn strikes(&mut self, number: usize) {
+    pub fn strikes(&mut self, number: usize) {
         if self.healed {
             return;
         }
@@ -117,7 +117,7 @@ impl World {
         self.queue.push(end, Happening::FaultEnds { fault: number });
     }
 
-    pub(crate) fn fault_ends(&mut self, number: usize) {
+    pub fn fault_ends(&mut self, number: usize) {
         self.network.repair(number);
         self.armed.remove(&number);
         let Some(fault) = self.plan.faults.get(number) else { return };
@@ -153,7 +153,7 @@ impl World {
     }
 
     /// What waited for a disk goes on.
-    pub(crate) fn disk_answers(&mut self, seat: Seat) {
+    pub fn disk_answers(&mut self, seat: Seat) {
         let disk = &mut self.machines[seat].disk;
         disk.hangs = false;
         for what in std::mem::take(&mut disk.waiting) {
@@ -161,13 +161,13 @@ impl World {
         }
     }
 
-    pub(crate) fn daemon_crash(&mut self, seat: Seat, back: Micros) {
+    pub fn daemon_crash(&mut self, seat: Seat, back: Micros) {
         self.end_daemon(seat, "daemon crash");
         let boot = self.machines[seat].boot;
         self.queue.push(back, Happening::DaemonStarts { seat, boot });
     }
 
-    pub(crate) fn freezes(&mut self, seat: Seat, until: Micros) {
+    pub fn freezes(&mut self, seat: Seat, until: Micros) {
         let machine = &mut self.machines[seat];
         if machine.daemon.is_some() {
             let until = machine.frozen_until.unwrap_or(0).max(until);
@@ -178,7 +178,7 @@ impl World {
     }
 
     /// systemd stops the service, and kills it after a while.
-    pub(crate) fn shuts_down(&mut self, seat: Seat, how: Shutdown, patience: Micros) {
+    pub fn shuts_down(&mut self, seat: Seat, how: Shutdown, patience: Micros) {
         let machine = &mut self.machines[seat];
         let run = machine.run;
         let Some(daemon) = &mut machine.daemon else { return };
@@ -187,7 +187,7 @@ impl World {
         self.give(seat, Input::Shutdown { how });
     }
 
-    pub(crate) fn key(&self, which: usize) -> Option<Key> {
+    pub fn key(&self, which: usize) -> Option<Key> {
         let keys: Vec<Key> = self
             .cluster
             .all_groups()

@@ -16,7 +16,7 @@ use crm_core::types::id::{GroupId, NodeId, RequestId};
 
 /// How far the end of a run is.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Phases {
+pub struct Phases {
     stage: Stage,
     deadline: Micros,
     since: Micros,
@@ -26,7 +26,7 @@ pub(crate) struct Phases {
     /// The operator has not run `crm clear` yet, and waits for the retries.
     is_unaided: bool,
     starts: usize,
-    pub(crate) done: bool,
+    pub done: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -333,7 +333,7 @@ impl World {
     }
 
     /// The first group that could run and does not, with where its resources are.
-    pub(crate) fn lacking(&self) -> Option<String> {
+    pub fn lacking(&self) -> Option<String> {
         let groups = self.cluster.groups.iter();
         groups
             .filter(|group| self.can_run(group))
@@ -352,7 +352,7 @@ impl World {
             .or_else(|| self.lacking_service())
     }
 
-    pub(crate) fn runs_whole(&self, seat: Seat, group: &Group) -> bool {
+    pub fn runs_whole(&self, seat: Seat, group: &Group) -> bool {
         group.resources.iter().all(|resource| {
             let key = (group.id.clone(), resource.id.clone());
             self.works(seat, &key)
@@ -401,13 +401,13 @@ impl World {
 }
 
 /// From the last fault until every group runs and every node votes.
-pub(crate) const HEAL_MAX: Micros = 180 * SECOND;
+pub const HEAL_MAX: Micros = 180 * SECOND;
 /// A group that just came up may still be looked at.
 const SETTLE: Micros = 10 * SECOND;
 /// How long nothing may move after that.
 const QUIET: Micros = 20 * SECOND;
 /// From the loss of a machine until its groups run elsewhere.
-pub(crate) const SURVIVE_MAX: Micros = 120 * SECOND;
+pub const SURVIVE_MAX: Micros = 120 * SECOND;
 
 impl std::fmt::Display for Phases {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

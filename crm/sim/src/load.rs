@@ -7,10 +7,10 @@ use crate::world::World;
 use crm_collections::SortedSet;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Load {
-    pub(crate) is_bulk: bool,
+pub struct Load {
+    pub is_bulk: bool,
     /// The machines on which a backup runs.
-    pub(crate) backups: SortedSet<Seat>,
+    pub backups: SortedSet<Seat>,
 }
 
 impl Load {

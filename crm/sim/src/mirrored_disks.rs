@@ -14,7 +14,7 @@ use crm_core::types::id::ResourceId;
 const RESYNC: Micros = 700 * MILLI;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Mirrors {
+pub struct Mirrors {
     disks: SortedMap<ResourceId, Disk>,
     is_link_cut: bool,
     connected_since: Option<Micros>,
@@ -31,7 +31,7 @@ struct Disk {
 }
 
 impl Mirrors {
-    pub(crate) fn cut_link(&mut self, is_cut: bool) {
+    pub fn cut_link(&mut self, is_cut: bool) {
         self.is_link_cut = is_cut;
     }
 

@@ -20,7 +20,7 @@ pub struct Operator {
     /// The last answers, newest last, for people.
     pub answers: Vec<(RequestId, Outcome)>,
     /// The last preview that has arrived.
-    pub(crate) preview: Option<Preview>,
+    pub preview: Option<Preview>,
 }
 
 #[derive(Clone, Debug)]
@@ -89,7 +89,7 @@ impl World {
     }
 
     /// Gives a command to the daemon of a machine; `None` where there is no daemon to talk to.
-    pub(crate) fn wish(&mut self, seat: Seat, wish: Wish) -> Option<RequestId> {
+    pub fn wish(&mut self, seat: Seat, wish: Wish) -> Option<RequestId> {
         self.machines[seat].daemon.as_ref()?;
         if let Wish::ConfirmDead { node } = wish {
             // H23: the confirmation may cost what only the dead one knew; this operator accepts no
@@ -123,7 +123,7 @@ impl World {
     }
 
     /// Gives a command to a daemon, and remembers what an acknowledgement would promise.
-    pub(crate) fn submit(&mut self, seat: Seat, command: Command) -> Option<RequestId> {
+    pub fn submit(&mut self, seat: Seat, command: Command) -> Option<RequestId> {
         self.machines[seat].daemon.as_ref()?;
         let request = self.operator.next_request();
         let promise = promise(&command);
@@ -147,7 +147,7 @@ impl World {
 
     /// What the handler of a resource tells the daemon, rather than an operator (H24): nobody is
     /// promised anything.
-    pub(crate) fn handler_says(&mut self, seat: Seat, command: Command) -> Option<RequestId> {
+    pub fn handler_says(&mut self, seat: Seat, command: Command) -> Option<RequestId> {
         self.machines[seat].daemon.as_ref()?;
         let request = self.operator.next_request();
         let run = self.machines[seat].run;
@@ -258,4 +258,4 @@ fn promise(command: &Command) -> Option<(String, bool)> {
 /// Answers that operators remember.
 const ANSWERS_MAX: usize = 64;
 /// Further than elections come, nearer than where an operator's confirmation leads.
-pub(crate) const FAR_EPOCHS: u64 = 5_000;
+pub const FAR_EPOCHS: u64 = 5_000;

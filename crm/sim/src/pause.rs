@@ -17,7 +17,7 @@ pub struct Pause {
 
 impl World {
     /// A machine stands still until `until`.
-    pub(crate) fn pauses(&mut self, seat: Seat, until: Micros, clock_too: bool) {
+    pub fn pauses(&mut self, seat: Seat, until: Micros, clock_too: bool) {
         let machine = &mut self.machines[seat];
         if !machine.powered || machine.pause.is_some() {
             return;

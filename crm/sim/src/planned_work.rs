@@ -4,7 +4,7 @@ use crm_core::data::reboot::RebootOrder;
 use crm_core::types::id::OpId;
 
 #[derive(Clone, Debug)]
-pub(crate) enum Work {
+pub enum Work {
     MoveStep(OpId),
     Reboot(Box<RebootOrder>),
 }

@@ -86,7 +86,7 @@ impl Store {
         self.value.as_ref().map(|value| &value.0)
     }
 
-    pub(crate) fn is_current(&self, version: Option<&StoreVersion>) -> bool {
+    pub fn is_current(&self, version: Option<&StoreVersion>) -> bool {
         self.value.as_ref().map(|value| &value.1) == version
     }
 
@@ -137,12 +137,12 @@ fn failed(kind: StoreFault) -> StoreAnswer {
 }
 
 impl World {
-    pub(crate) fn store_seat(&self) -> Seat {
+    pub fn store_seat(&self) -> Seat {
         self.machines.len()
     }
 
     /// The machines and the store.
-    pub(crate) fn parties(&self) -> usize {
+    pub fn parties(&self) -> usize {
         self.machines.len() + usize::from(self.plan.layout.store)
     }
 
@@ -155,7 +155,7 @@ impl World {
     }
 
     /// Whether every node and the witness vote in this record, a store with its present identity.
-    pub(crate) fn all_vote_in(&self, record: &Record) -> bool {
+    pub fn all_vote_in(&self, record: &Record) -> bool {
         let layout = &self.plan.layout;
         let identity = self.store.value().map(|value| &value.stored.store);
         record.voters.len() == layout.nodes.len() + usize::from(layout.witness || layout.store)

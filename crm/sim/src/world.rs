@@ -39,13 +39,13 @@ pub struct World {
     pub now: Micros,
     pub queue: Queue,
     pub machines: Vec<Machine>,
-    pub(crate) cloned: Option<ClonedNode>,
+    pub cloned: Option<ClonedNode>,
     pub network: Network,
     pub devices: Devices,
     pub store: Store,
     pub operator: Operator,
     /// Only the random operator keeps one.
-    pub(crate) agent_log: Option<crate::random_operator::agent_log::AgentLog>,
+    pub agent_log: Option<crate::agent_log::AgentLog>,
     pub ghost: Ghost,
     pub trace: Trace,
     pub diary: Diary,
@@ -59,11 +59,11 @@ pub struct World {
     pub key_text: String,
     pub pings_fail: bool,
     pub roles: Roles,
-    pub(crate) health: crate::needs::NodeHealth,
-    pub(crate) databases: Vec<crate::database::Database>,
-    pub(crate) mirrors: crate::mirrored_disks::Mirrors,
-    pub(crate) drbd: crate::drbd::Drbd,
-    pub(crate) load: crate::load::Load,
+    pub health: crate::needs::NodeHealth,
+    pub databases: Vec<crate::database::Database>,
+    pub mirrors: crate::mirrored_disks::Mirrors,
+    pub drbd: crate::drbd::Drbd,
+    pub load: crate::load::Load,
     /// Packets are neither sealed nor opened, machines have the one true clock, and whatever starts
     /// starts in step: for a search, in which equal states must be seen to be equal.
     pub unsealed: bool,
@@ -72,9 +72,9 @@ pub struct World {
     /// Faults of the kind `When` that wait for their moment, with how many to let pass.
     pub armed: SortedMap<usize, u32>,
     pub(crate) random: Streams,
-    pub(crate) phases: crate::liveness::Phases,
+    pub phases: crate::liveness::Phases,
     /// `None`: the steps of a move take no time.
-    pub(crate) planned_work: Option<Vec<(Seat, crate::planned_work::Work)>>,
+    pub planned_work: Option<Vec<(Seat, crate::planned_work::Work)>>,
 }
 
 /// One stream of randomness for each part, so that parts do not disturb one another.
@@ -256,7 +256,7 @@ impl World {
 
     /// The same world goes on with other luck, and seals no more packets: for many ends of one
     /// beginning.
-    pub(crate) fn draws_anew(&mut self, root: &Random) {
+    pub fn draws_anew(&mut self, root: &Random) {
         self.unsealed = true;
         self.network.draws_anew(root.fork("network"));
         self.store.random = root.fork("witness-store");
@@ -318,7 +318,7 @@ impl World {
         self.ghost.violation.as_ref()
     }
 
-    pub(crate) fn boot(&mut self, seat: Seat) {
+    pub fn boot(&mut self, seat: Seat) {
         let machine = &mut self.machines[seat];
         if machine.powered || machine.lost {
             return;
@@ -338,7 +338,7 @@ impl World {
     }
 
     /// When something that is due at `at` on this machine starts.
-    pub(crate) fn in_step(&self, at: Micros, seat: Seat) -> Micros {
+    pub fn in_step(&self, at: Micros, seat: Seat) -> Micros {
         if !self.unsealed {
             return at;
         }
@@ -347,7 +347,7 @@ impl World {
     }
 
     /// The plug is pulled.
-    pub(crate) fn power_off(&mut self, seat: Seat, why: &str) {
+    pub fn power_off(&mut self, seat: Seat, why: &str) {
         let machine = &mut self.machines[seat];
         if !machine.powered {
             return;
@@ -373,7 +373,7 @@ impl World {
     }
 
     /// The daemon is gone; the machine and its resources go on.
-    pub(crate) fn end_daemon(&mut self, seat: Seat, why: &str) {
+    pub fn end_daemon(&mut self, seat: Seat, why: &str) {
         let machine = &mut self.machines[seat];
         if !machine.ends() {
             return;
@@ -388,7 +388,7 @@ impl World {
 
     /// systemd starts the daemon. Open calls of an earlier one are killed first, and waited for
     /// (H15).
-    pub(crate) fn start_daemon(&mut self, seat: Seat) {
+    pub fn start_daemon(&mut self, seat: Seat) {
         let boot = self.machines[seat].boot;
         let machine = &mut self.machines[seat];
         if !machine.powered || machine.daemon.is_some() {
@@ -475,7 +475,7 @@ impl World {
     }
 
     /// Gives a daemon an input, and carries out everything it asks for.
-    pub(crate) fn give(&mut self, seat: Seat, input: Input) {
+    pub fn give(&mut self, seat: Seat, input: Input) {
         if self.is_from_ended_clone(&input) {
             return;
         }
@@ -521,7 +521,7 @@ impl World {
     }
 
     /// The seat of a machine by its name.
-    pub(crate) fn seat_of(&self, id: &crm_core::types::id::NodeId) -> Option<Seat> {
+    pub fn seat_of(&self, id: &crm_core::types::id::NodeId) -> Option<Seat> {
         self.machines.iter().position(|machine| &machine.id == id)
     }
 

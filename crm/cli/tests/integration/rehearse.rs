@@ -13,7 +13,8 @@ fn said(output: &Output) -> (String, String) {
 }
 
 fn file(name: &str) -> String {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sim/tests/rehearsals");
+    let folder =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/simulation/tests/rehearsals");
     folder.join(name).display().to_string()
 }
 
@@ -72,7 +73,7 @@ fn the_product_is_built_without_breakable_rules() {
         assert!(tree.status.success(), "{tree:?}");
         String::from_utf8_lossy(&tree.stdout).into_owned()
     };
-    assert!(dependencies(&["-p", "crm-sim"]).contains("breakable-rules"));
+    assert!(dependencies(&["-p", "crm-simulation"]).contains("breakable-rules"));
     assert!(!dependencies(&["-p", "crm-cli", "-p", "crm-daemon"]).contains("breakable-rules"));
     assert!(
         !dependencies(&["-p", "crm-daemon"]).contains("crm-sim"),

@@ -6,7 +6,7 @@ mod agent;
 mod log;
 mod promises;
 pub(crate) mod restores;
-pub(crate) mod revisions;
+pub mod revisions;
 
 use self::log::{Line, Log};
 use crate::agents::{Key, State};
@@ -35,7 +35,7 @@ const ROLE_OUTLASTS_STREAM: Micros = 40_000 * MILLI;
 const FIRST_REQUEST: u64 = 1 << 60;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Database {
+pub struct Database {
     service: Service,
     key: Key,
     copies: SortedMap<Seat, Replica>,

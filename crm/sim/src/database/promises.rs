@@ -134,7 +134,7 @@ impl World {
     }
 
     /// Whether a standby is catching up, or is about to lose its role for lack of a primary.
-    pub(crate) fn a_standby_is_changing(&self) -> bool {
+    pub fn a_standby_is_changing(&self) -> bool {
         self.databases.iter().any(|database| {
             let ledger =
                 self.newest_committed().and_then(|(_, it)| it.ledgers.get(&database.service.id));
@@ -162,11 +162,11 @@ impl World {
 impl Database {
     /// The last write that a client was told is safe. With `sync: off`, a failover may have lost
     /// writes of an earlier timeline, which no longer count.
-    pub(crate) fn last_acknowledged(&self) -> (Line, u64) {
+    pub fn last_acknowledged(&self) -> (Line, u64) {
         self.acknowledged.last_key_value().map(|(line, at)| (*line, *at)).unwrap_or_default()
     }
 
-    pub(crate) fn copy_state(&self, seat: Seat) -> Option<CopyState> {
+    pub fn copy_state(&self, seat: Seat) -> Option<CopyState> {
         let copy = self.copies.get(&seat)?;
         let (line, position) = self.last_acknowledged();
         let is_complete =

@@ -16,7 +16,7 @@ impl World {
 
     /// Kills the server and replaces its data with a backup. The backup is older than the recorded
     /// position, because further faults can destroy every other trace of a later one.
-    pub(crate) fn restore_database(&mut self, seat: Seat, writes: u64) -> Option<()> {
+    pub fn restore_database(&mut self, seat: Seat, writes: u64) -> Option<()> {
         let ledger = self.committed_ledger(self.databases.first()?)?;
         let progress = ledger.progress.filter(|_| ledger.opened && ledger.rollback.is_none())?;
         let (machine, database) = (&mut self.machines[seat], self.databases.first_mut()?);

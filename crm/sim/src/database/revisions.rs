@@ -1,7 +1,7 @@
 //! The layouts in which commits wait for one standby, and the operator's edits of them.
 
-pub(crate) const QUORUM: &str = include_str!("quorum.yaml");
-pub(crate) const MIXED: &str = include_str!("mixed.yaml");
+pub const QUORUM: &str = include_str!("quorum.yaml");
+pub const MIXED: &str = include_str!("mixed.yaml");
 
 /// Switches `wait_for` and changes the asynchronous standbys. Any other file stays as it is.
 pub(crate) fn edit(file: &str, revision: u64) -> String {

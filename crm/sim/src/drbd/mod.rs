@@ -19,14 +19,14 @@ use crm_core::model::Group;
 use crm_core::types::id::GroupId;
 use volume::{Link, Volume};
 
-pub(crate) const NO_LOSS: &str = "no_completed_write_is_lost";
-pub(crate) const ONE_WRITER: &str = "only_one_node_completes_writes";
+pub const NO_LOSS: &str = "no_completed_write_is_lost";
+pub const ONE_WRITER: &str = "only_one_node_completes_writes";
 pub(crate) const NO_SPLIT_BRAIN: &str = "a_former_owner_rejoins_without_a_split_brain";
 
 const TURN: Micros = 100 * MILLI;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Drbd {
+pub struct Drbd {
     resources: Vec<Replicated>,
     /// What each open agent call was told.
     calls: SortedMap<(Seat, Key), DataFacts>,
@@ -70,19 +70,19 @@ impl Drbd {
     }
 
     /// Whether a copy on this machine has not been compared with its peer since it was attached.
-    pub(crate) fn is_unverified(&self, seat: Seat) -> bool {
+    pub fn is_unverified(&self, seat: Seat) -> bool {
         let is_unverified =
             |it: &Replicated| Some(it.volume.sides[it.side_of(seat)?].is_unverified);
         self.resources.iter().any(|resource| is_unverified(resource) == Some(true))
     }
 
     /// The number of writes that every volume has completed.
-    pub(crate) fn completed_writes(&self) -> u64 {
+    pub fn completed_writes(&self) -> u64 {
         self.resources.iter().map(|it| it.volume.completed).min().unwrap_or_default()
     }
 
     /// The state of all volumes together, if the machine has a copy of each.
-    pub(crate) fn copy_state(&self, seat: Seat) -> Option<CopyState> {
+    pub fn copy_state(&self, seat: Seat) -> Option<CopyState> {
         let states = self.resources.iter().map(|it| Some(it.volume.copy_state(it.side_of(seat)?)));
         let both = |a: CopyState, b: CopyState| CopyState {
             is_complete: a.is_complete && b.is_complete,
@@ -105,7 +105,7 @@ impl Drbd {
 }
 
 impl World {
-    pub(crate) fn install_drbd(&mut self, is_modelled: fn(&Group) -> bool) {
+    pub fn install_drbd(&mut self, is_modelled: fn(&Group) -> bool) {
         let (cluster, known) = (self.cluster.clone(), self.drbd.resources.len());
         for group in cluster.groups.iter().filter(|group| is_modelled(group)) {
             let nodes = cluster.nodes.iter().filter(|node| group.may_run_on(&node.id));

@@ -11,15 +11,15 @@ use crm_core::data::record::{ConfigText, GrantState, Record};
 use crm_core::model::{Fencing, Group};
 use crm_core::types::id::{GroupId, NodeId, Stamp};
 
-pub(crate) const ONE_NODE: &str = "a_group_runs_on_at_most_one_node";
-pub(crate) const IN_ORDER: &str = "resources_start_in_order_and_stop_in_reverse";
-pub(crate) const GRANTED: &str = "nothing_starts_without_a_committed_grant_of_this_incarnation";
+pub const ONE_NODE: &str = "a_group_runs_on_at_most_one_node";
+pub const IN_ORDER: &str = "resources_start_in_order_and_stop_in_reverse";
+pub const GRANTED: &str = "nothing_starts_without_a_committed_grant_of_this_incarnation";
 pub(crate) const ROLE_KNOWN: &str = "an_address_starts_only_where_its_role_is";
-pub(crate) const NOT_STALE: &str = "a_copy_that_lacks_writes_is_never_started";
+pub const NOT_STALE: &str = "a_copy_that_lacks_writes_is_never_started";
 const NOT_MARKED: &str = "a_banned_replica_is_never_started";
 const DEFINED: &str = "every_call_has_a_definition";
 
-pub(crate) const UNFENCED: &str = "the configuration allows a takeover without fencing";
+pub const UNFENCED: &str = "the configuration allows a takeover without fencing";
 const EARLY: &str = "a group with `early_takeover` is judged by its completed writes";
 
 impl World {

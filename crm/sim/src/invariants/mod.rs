@@ -2,7 +2,7 @@
 //! nodes send and do, never what a node believes. `crate::observe` calls those that belong to one
 //! moment; `check` runs after every event.
 
-pub(crate) mod groups;
+pub mod groups;
 
 use crate::queue::{Datagram, Seat};
 use crate::world::World;
@@ -15,7 +15,7 @@ use crm_core::model::{SyncMode, WITNESS};
 use crm_core::types::id::{NodeId, Stamp, StoreId};
 
 /// After every event.
-pub(crate) fn check(world: &mut World) {
+pub fn check(world: &mut World) {
     world.check_databases();
     if std::mem::take(&mut world.ghost.resources_moved) {
         groups::a_group_runs_on_at_most_one_node(world);
@@ -24,7 +24,7 @@ pub(crate) fn check(world: &mut World) {
 }
 
 impl World {
-    pub(crate) fn blame(&mut self, invariant: &'static str, detail: String) {
+    pub fn blame(&mut self, invariant: &'static str, detail: String) {
         if self.ghost.excused.contains(&invariant) {
             return;
         }
@@ -33,13 +33,13 @@ impl World {
     }
 
     /// Counts a case of a check. Returns whether it is to be judged.
-    pub(crate) fn judges(&mut self, check: &'static str, excuse: Option<&'static str>) -> bool {
+    pub fn judges(&mut self, check: &'static str, excuse: Option<&'static str>) -> bool {
         let given_up = self.ghost.excused.contains(&check).then_some("a confirmation was false");
         self.figures.coverage.count(check, excuse.or(given_up))
     }
 
     /// Names the checks that apply to this run, by its layout and its faults.
-    pub(crate) fn expect_checks(&mut self) {
+    pub fn expect_checks(&mut self) {
         let groups = || self.cluster.groups.iter();
         let has_fault = |kind| self.figures.faults.contains_key(kind);
         let has_peers = self.machines.len() > 1;

@@ -1,6 +1,5 @@
 //! Named clusters to rehearse. Each is a configuration text, as an admin would write it.
 
-pub mod catalogue;
 #[cfg(test)]
 pub(crate) mod samples;
 

@@ -24,7 +24,7 @@ use crm_core::types::time::Time;
 pub(crate) type Probes = SortedMap<CheckRun, (CheckOrder, RiseAndFall)>;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NodeHealth {
+pub struct NodeHealth {
     /// The named checks that fail, by machine and position in the configuration.
     failing: SortedSet<(Seat, usize)>,
     /// Resources that run and fail their checks until they are started again.
@@ -35,7 +35,7 @@ pub(crate) struct NodeHealth {
     /// change the runs of known seeds.
     checks_readiness: bool,
     /// How many prechecks of moves the daemons have made.
-    pub(crate) prechecks: u64,
+    pub prechecks: u64,
     starts: SortedMap<GroupId, u64>,
     pub(crate) changes: u64,
     pub(crate) trial: Option<NeedTrial>,
@@ -148,7 +148,7 @@ impl World {
     }
 
     /// A named check begins or ceases to fail on one machine, or on all.
-    pub(crate) fn set_check(&mut self, seat: Option<Seat>, check: usize, fails: bool) {
+    pub fn set_check(&mut self, seat: Option<Seat>, check: usize, fails: bool) {
         for seat in (0..self.machines.len()).filter(|other| seat.is_none_or(|it| it == *other)) {
             match fails {
                 true => self.health.failing.insert((seat, check)),

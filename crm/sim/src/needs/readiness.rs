@@ -23,7 +23,7 @@ impl World {
         }
     }
 
-    pub(crate) fn enable_readiness(&mut self) {
+    pub fn enable_readiness(&mut self) {
         if !std::mem::replace(&mut self.health.checks_readiness, true) {
             (0..self.machines.len()).for_each(|seat| self.begin_readiness(seat));
             self.queue.push(self.now + TURN, Happening::ReadinessTurn);

@@ -1,8 +1,8 @@
 //! How much simulation fits into a second.
 
 use crate::table::Table;
-use crm_sim::campaign::{Campaign, Runner, campaign};
-use crm_sim::catalogue::LAYOUTS;
+use crm_simulation::campaign::{Campaign, Runner, campaign};
+use crm_simulation::catalogue::LAYOUTS;
 use std::time::Instant;
 
 /// Seeds on each layout in one round: some seconds of work.

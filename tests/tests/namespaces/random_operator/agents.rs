@@ -2,7 +2,7 @@
 //! write.
 
 use crm_collections::SortedMap;
-use crm_sim::random_operator::{Call, Instance};
+use crm_simulation::random_operator::{Call, Instance};
 use crm_tests::namespaces::{Laboratory, Node};
 use std::fs;
 use std::io::Write;

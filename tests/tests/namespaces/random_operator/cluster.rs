@@ -7,7 +7,7 @@ use crm_core::data::packet::GroupPhase;
 use crm_core::data::preview::Preview;
 use crm_core::data::status::{NodeState, Status};
 use crm_sim::random::Random;
-use crm_sim::random_operator::{Call, Instance, NODES, Operated, is_at_rest, trial_seconds};
+use crm_simulation::random_operator::{Call, Instance, NODES, Operated, is_at_rest, trial_seconds};
 use crm_tests::namespaces::{Laboratory, Options};
 use serde_json::Value;
 use std::thread::sleep;

@@ -5,7 +5,7 @@ mod cluster;
 
 use super::support::{say, setting};
 use cluster::{Counts, RealCluster};
-use crm_sim::random_operator::{Finding, Setup, operate};
+use crm_simulation::random_operator::{Finding, Setup, operate};
 
 /// In the soak, odd seeds have a machine fault after this many of a thousand steps.
 const FAULTS: u64 = 100;

@@ -1,0 +1,100 @@
+//! Directed plans: one for each rule that random plans do not exercise. A random plan injects
+//! faults at random times. A directed one follows the trace of one hole: it waits for the right
+//! moment and causes the one fault that the rule guards against. The seed varies every time, delay
+//! and disk. Everything stays within AS1 to AS6 (except the clock in `slow-wake`), so the sound
+//! rules must pass.
+//!
+//! Its steps are written into the world's plan as ordinary faults, and printed with the trace.
+
+mod authority;
+mod catalog;
+mod clones;
+mod cuts;
+mod driver;
+mod early_takeover;
+mod forks;
+mod holders;
+mod last_survivors;
+mod layouts;
+mod lease_chain;
+mod optional_moves;
+mod ordinary_days;
+mod other_copies;
+mod platform;
+mod promotions;
+mod proofs;
+mod reports;
+mod restarts;
+mod sole_voter;
+mod stale_marks;
+mod stall;
+mod survivor;
+mod two_sides;
+mod watchdog_feeding;
+mod witness_store;
+
+pub use catalog::{COURSES, Course};
+pub use cuts::{Cuts, Tally};
+pub use early_takeover::Case as EarlyCase;
+
+use crate::run::{Keep, NO_PANIC, Verdict, catch_panic, finish};
+use crm_sim::clock::{Micros, SECOND};
+use crm_sim::fault_plan::{Begin, Plan, Profile};
+use crm_sim::layouts::Layout;
+use crm_sim::queue::Happening;
+use crm_sim::random::Random;
+use crm_sim::world::World;
+use driver::Driver;
+
+impl Course {
+    /// Where it happens.
+    ///
+    /// # Errors
+    /// No layout of that name.
+    pub fn layout(self) -> Result<Layout, String> {
+        let name = self.layout_name();
+        layouts::find(name)
+            .or_else(|| crate::catalogue::find(name))
+            .ok_or_else(|| format!("no layout is called `{name}`"))
+    }
+
+    /// Lets it happen, then heals everything, and asks for what every healed cluster must do.
+    ///
+    /// # Errors
+    /// A layout that cannot be parsed.
+    pub fn run(self, seed: u64, keep: Keep) -> Result<(Plan, Verdict), String> {
+        let plan = Plan {
+            seed,
+            layout: match self {
+                Course::Noise | Course::PowerDown => platform::layout(seed),
+                Course::LongestPauses => platform::armed_layout(seed),
+                Course::OrdinaryDays => ordinary_days::layout(seed),
+                _ => self.layout()?,
+            },
+            profile: Profile::Mixed,
+            faults: Vec::new(),
+            acts: Vec::new(),
+            heals: NEVER,
+            begin: Begin::Founded,
+            last_blow: None,
+            breaks: None,
+        };
+        let dice = Random::new(seed).fork("directed").fork(self.name());
+        let mut driver = Driver { world: World::new(plan, keep.trace())?, dice };
+        let led = catch_panic(|| self.drive(&mut driver)).unwrap_or_else(|message| {
+            driver.world.blame(NO_PANIC, message);
+            None
+        });
+
+        let mut world = driver.world;
+        let end = if led.is_some() { "the course is run" } else { "the course ends here" };
+        world.trace.line(world.now, "*", "directed", format_args!("{end}"));
+        world.plan.heals = world.now;
+        world.queue.push(world.now, Happening::Heals);
+        let plan = world.plan.clone();
+        Ok((plan, Verdict { led: led.is_some(), ..finish(world) }))
+    }
+}
+
+/// The course itself says when everything heals.
+const NEVER: Micros = 100_000 * SECOND;
