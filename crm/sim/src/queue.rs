@@ -1,7 +1,7 @@
 //! The queue of future events, ordered by time and then by arrival.
 
 use crate::clock::Micros;
-use crate::sealed_packets::Opened;
+use crate::world::sealed_packets::Opened;
 use crm_core::data::witness_store::{StoreAction, StoreAnswer};
 use crm_core::types::id::{Digest, GroupId, ResourceId, WriteId};
 use crm_core::types::time::Time;

@@ -8,8 +8,8 @@ use crate::random_operator::Setup;
 use crate::random_plan;
 use crate::run::Keep;
 use crm_core::rules::Rule;
-use crm_sim::fault_plan::Profile;
-use crm_sim::ground_truth::Violation;
+use crm_sim::faults::plan::Profile;
+use crm_sim::promises::ground_truth::Violation;
 
 /// A rule broken on purpose, or a few at once where one stands behind another.
 #[derive(Clone, Copy)]
@@ -110,8 +110,8 @@ pub fn all() -> Vec<Broken> {
     let early = |name, rules, case| Broken {
         name,
         caught_by: &[
-            crm_sim::drbd::NO_LOSS,
-            crm_sim::drbd::ONE_WRITER,
+            crm_sim::models::drbd::NO_LOSS,
+            crm_sim::models::drbd::ONE_WRITER,
             "a_banned_replica_is_never_started",
         ],
         place: Hunt::Directed(Course::Early(case)),

@@ -1,7 +1,7 @@
 //! One seed, from its plan to its verdict.
 
-use crm_sim::fault_plan::Plan;
-use crm_sim::ground_truth::Violation;
+use crm_sim::faults::plan::Plan;
+use crm_sim::promises::ground_truth::Violation;
 use crm_sim::trace::Trace;
 use crm_sim::world::{Figures, World};
 

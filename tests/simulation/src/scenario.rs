@@ -2,13 +2,13 @@
 //! to be seen when `INSTA_UPDATE=always` is set, so that a change of behaviour is read as a difference.
 //!
 //! `cluster LAYOUT [seed=N]` · `run SPAN` · `keys add|switch|drop NODE…` · and the commands of
-//! [`crm_sim::scenario_commands`].
+//! [`crm_sim::faults::scenario_commands`].
 
 use crate::catalogue;
-use crm_sim::agents::State;
 use crm_sim::clock::Micros;
-use crm_sim::fault_plan::{Begin, Plan, Profile};
-use crm_sim::scenario_commands::{self, Misread, Step};
+use crm_sim::faults::plan::{Begin, Plan, Profile};
+use crm_sim::faults::scenario_commands::{self, Misread, Step};
+use crm_sim::models::agents::State;
 use crm_sim::trace::{Entry, Trace};
 use crm_sim::world::World;
 use std::fmt::Write;

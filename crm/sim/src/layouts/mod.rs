@@ -1,5 +1,6 @@
 //! Named clusters to rehearse. Each is a configuration text, as an admin would write it.
 
+pub mod revisions;
 #[cfg(test)]
 pub(crate) mod samples;
 
@@ -61,7 +62,7 @@ impl Layout {
     pub fn text_of_revision(&self, revision: u64) -> String {
         if let Some(file) = self.file {
             let (text, meta_data) = crm_core::model::split_committed(file);
-            let text = crate::database::revisions::edit(text, revision);
+            let text = revisions::edit(text, revision);
             let text = format!("{text}\n# Revision {revision}.\n");
             return crm_core::model::join_committed(&text, meta_data);
         }

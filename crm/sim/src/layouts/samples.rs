@@ -2,7 +2,7 @@
 
 use super::{Layout, Shape, parse};
 use crate::clock::SECOND;
-use crate::fault_plan::{Begin, Plan, Profile};
+use crate::faults::plan::{Begin, Plan, Profile};
 use crm_core::model::Resource;
 
 const DB: Shape = Shape {

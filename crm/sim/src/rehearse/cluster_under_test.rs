@@ -2,8 +2,8 @@
 
 use super::agent_times;
 use crate::clock::{MILLI, Micros, SECOND};
-use crate::fence::Measured;
 use crate::layouts::{self, Layout, Shape};
+use crate::models::fence::Measured;
 use crm_config::{Protection, assumed_acting, budget};
 use crm_core::data::operation::Action;
 use crm_core::model::{Cluster, Group, ServiceKind};

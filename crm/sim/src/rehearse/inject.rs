@@ -2,16 +2,16 @@
 
 use super::fault::Fault;
 use super::{Subject, agent_times};
-use crate::agents::{Key, Mood};
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::faults::Wish;
-use crate::fence::Device;
-use crate::needs::keys;
-use crate::network::Path;
+use crate::faults::scenario_commands::both;
+use crate::models::agents::{Key, Mood};
+use crate::models::fence::Device;
+use crate::models::needs::keys;
+use crate::models::network::Path;
+use crate::models::witness_store::Trouble;
 use crate::queue::{Happening, Seat};
 use crate::random::Random;
-use crate::scenario_commands::both;
-use crate::witness_store::Trouble;
 use crate::world::World;
 use crm_core::data::operation::Action;
 use crm_core::types::id::{GroupId, ResourceId};

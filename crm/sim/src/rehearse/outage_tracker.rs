@@ -1,7 +1,7 @@
 //! Tracks each group from the simulator's ground truth: where it runs, how long it is down, and whether two nodes hold it.
 
-use crate::agents::State;
 use crate::clock::Micros;
+use crate::models::agents::State;
 use crate::queue::Seat;
 use crate::world::World;
 use crm_core::model::Group;

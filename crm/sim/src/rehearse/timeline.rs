@@ -3,8 +3,8 @@
 use super::trial::Stage;
 use super::{Case, Subject, Trial, try_once};
 use crate::clock::Micros;
+use crate::faults::scenario_commands::{self, Misread, Step};
 use crate::random::Random;
-use crate::scenario_commands::{self, Misread, Step};
 use crate::trace::Entry;
 use std::fmt;
 

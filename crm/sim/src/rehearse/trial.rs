@@ -3,8 +3,8 @@
 use super::outage_tracker::OutageTracker;
 use super::{Case, Fault, Subject, agent_times, inject};
 use crate::clock::{MILLI, Micros, SECOND};
-use crate::fault_plan::{Begin, Plan, Profile};
-use crate::ground_truth::Violation;
+use crate::faults::plan::{Begin, Plan, Profile};
+use crate::promises::ground_truth::Violation;
 use crate::queue::Seat;
 use crate::random::Random;
 use crate::trace::{Entry, Trace};

@@ -3,7 +3,7 @@
 use clap::Parser;
 use crm_collections::SortedSet;
 use crm_core::rules;
-use crm_sim::assumptions::Assumption;
+use crm_sim::faults::assumptions::Assumption;
 use crm_sim::trace::Trace;
 use crm_simulation::broken_rules::Broken;
 use crm_simulation::search::layouts::{self, SEARCHED};

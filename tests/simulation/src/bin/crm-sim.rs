@@ -1,8 +1,8 @@
 //! `crm-sim`: runs clusters from seeds, and says which promise broke.
 
 use clap::Parser;
-use crm_sim::assumptions::{ASSUMPTIONS, Assumption};
-use crm_sim::fault_plan::{PROFILES, Profile};
+use crm_sim::faults::assumptions::{ASSUMPTIONS, Assumption};
+use crm_sim::faults::plan::{PROFILES, Profile};
 use crm_sim::layouts::Layout;
 use crm_simulation::broken_rules::{self, Broken};
 use crm_simulation::campaign::progress::Ledger;

@@ -4,9 +4,9 @@ use crate::campaign::{Failure, Runner, Totals};
 use crate::run::{Keep, Verdict};
 use crm_collections::SortedMap;
 use crm_sim::clock::{Micros, SECOND};
-use crm_sim::fault_plan::Plan;
+use crm_sim::faults::plan::Plan;
 use crm_sim::faults::{Act, Fault};
-use crm_sim::liveness::{HEAL_MAX, SURVIVE_MAX};
+use crm_sim::promises::liveness::{HEAL_MAX, SURVIVE_MAX};
 use std::fmt::Write;
 
 /// The figures of a campaign.

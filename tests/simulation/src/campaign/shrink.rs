@@ -3,8 +3,8 @@
 
 use crate::run::{Keep, Verdict, run};
 use crm_sim::clock::SECOND;
-use crm_sim::fault_plan::{Begin, Plan};
 use crm_sim::faults::Kind;
+use crm_sim::faults::plan::{Begin, Plan};
 
 /// The smallest plan found that still breaks `invariant`, and how often it was tried.
 ///

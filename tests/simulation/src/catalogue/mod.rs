@@ -1,6 +1,6 @@
 //! The layouts that the simulator knows by name, and their groups.
 
-use crm_sim::database::revisions;
+use crm_sim::layouts::revisions;
 use crm_sim::layouts::{Layout, Shape};
 
 // Random plans recognise these configurations, and add faults that only they can have.

@@ -1,13 +1,14 @@
 //! The directed plans by name.
 
+use super::consensus::{authority, clones, forks, lease_chain, sole_voter, witness_store};
 use super::driver::Driver;
-use super::early_takeover::{self, Case};
-use super::{
-    authority, clones, cuts, forks, holders, lease_chain, proofs, reports, sole_voter, stale_marks,
-    stall, watchdog_feeding,
-};
-use super::{last_survivors, optional_moves, other_copies, survivor, two_sides, witness_store};
-use super::{ordinary_days, platform, promotions, restarts};
+use super::fencing::{cuts, proofs, watchdog_feeding};
+use super::groups::{optional_moves, other_copies, reports};
+use super::interruptions::{platform, restarts, stall};
+use super::lost_nodes::{last_survivors, survivor, two_sides};
+use super::ordinary_days;
+use super::replication::early_takeover::Case;
+use super::replication::{early_takeover, holders, promotions, stale_marks};
 use crate::random_operator::{Setup, simulated};
 
 /// A directed plan.

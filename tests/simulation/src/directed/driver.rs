@@ -4,7 +4,7 @@ use crm_core::data::command::Outcome;
 use crm_core::types::id::Stamp;
 use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::faults::{Fault, Kind, Wish};
-use crm_sim::network::{Path, Sort};
+use crm_sim::models::network::{Path, Sort};
 use crm_sim::queue::{Happening, Seat};
 use crm_sim::random::Random;
 use crm_sim::world::World;

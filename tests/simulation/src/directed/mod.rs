@@ -6,45 +6,30 @@
 //!
 //! Its steps are written into the world's plan as ordinary faults, and printed with the trace.
 
-mod authority;
 mod catalog;
-mod clones;
-mod cuts;
+mod consensus;
 mod driver;
-mod early_takeover;
-mod forks;
-mod holders;
-mod last_survivors;
+mod fencing;
+mod groups;
+mod interruptions;
 mod layouts;
-mod lease_chain;
-mod optional_moves;
+mod lost_nodes;
 mod ordinary_days;
-mod other_copies;
-mod platform;
-mod promotions;
-mod proofs;
-mod reports;
-mod restarts;
-mod sole_voter;
-mod stale_marks;
-mod stall;
-mod survivor;
-mod two_sides;
-mod watchdog_feeding;
-mod witness_store;
+mod replication;
 
 pub use catalog::{COURSES, Course};
-pub use cuts::{Cuts, Tally};
-pub use early_takeover::Case as EarlyCase;
+pub use fencing::cuts::{Cuts, Tally};
+pub use replication::early_takeover::Case as EarlyCase;
 
 use crate::run::{Keep, NO_PANIC, Verdict, catch_panic, finish};
 use crm_sim::clock::{Micros, SECOND};
-use crm_sim::fault_plan::{Begin, Plan, Profile};
+use crm_sim::faults::plan::{Begin, Plan, Profile};
 use crm_sim::layouts::Layout;
 use crm_sim::queue::Happening;
 use crm_sim::random::Random;
 use crm_sim::world::World;
 use driver::Driver;
+use interruptions::platform;
 
 impl Course {
     /// Where it happens.

@@ -11,7 +11,7 @@ mod reboots;
 mod setup;
 pub(crate) mod simulated;
 
-pub use crm_sim::agent_log::{Call, Instance, NODES};
+pub use crm_sim::models::agent_log::{Call, Instance, NODES};
 pub use judge::Finding;
 pub use setup::Setup;
 
@@ -22,8 +22,8 @@ use crm_core::data::preview::Preview;
 use crm_core::data::revision::ApplyOptions;
 use crm_core::data::status::{NodeState, Status};
 use crm_core::types::id::GroupId;
-use crm_sim::agent_log;
-use crm_sim::coverage::Coverage;
+use crm_sim::models::agent_log;
+use crm_sim::promises::coverage::Coverage;
 use crm_sim::random::Random;
 use draft::{Draft, Unit};
 use edits::Editor;

@@ -6,7 +6,7 @@ use super::draft::{Agent, Draft, Role, Tie, Unit};
 use crm_collections::SortedSet;
 use crm_core::data::status::{Reason, Status};
 use crm_core::types::id::GroupId;
-use crm_sim::agent_log::{PRIMARY, STANDBY};
+use crm_sim::models::agent_log::{PRIMARY, STANDBY};
 
 pub(super) fn is_stopped(unit: &Unit, status: &Status) -> bool {
     status.cluster_stopped

@@ -12,9 +12,9 @@ use crm_core::data::status::Status;
 use crm_core::types::id::{GroupId, NodeId};
 use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::faults::Kind;
-use crm_sim::planned_work::Work;
 use crm_sim::queue::Seat;
 use crm_sim::random::Random;
+use crm_sim::world::planned_work::Work;
 
 const SPARES: &str = "a_reboot_spares_the_last_node_that_serves";
 const ENDS: &str = "a_reboot_ends_and_leaves_all_as_it_was";

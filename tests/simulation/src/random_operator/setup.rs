@@ -1,7 +1,7 @@
 //! The kinds of cluster on which the random operator works, and their first configurations.
 
 use super::draft::{Agent, Draft, Resource, Role, Tie, Unit};
-use crm_sim::agent_log::PRIMARY;
+use crm_sim::models::agent_log::PRIMARY;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Setup {

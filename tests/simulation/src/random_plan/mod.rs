@@ -3,14 +3,14 @@
 mod model_faults;
 
 use crm_core::data::operation::Action;
-use crm_sim::agents::Mood;
-use crm_sim::assumptions::Assumption;
 use crm_sim::clock::{MILLI, Micros, SECOND};
-use crm_sim::fault_plan::{Begin, Plan, Profile};
+use crm_sim::faults::assumptions::Assumption;
+use crm_sim::faults::plan::{Begin, Plan, Profile};
 use crm_sim::faults::{Act, Blow, Fault, Kind, Trigger, Wish};
-use crm_sim::fence::Device;
 use crm_sim::layouts::{FEWER_VOTERS, Layout};
-use crm_sim::network::{Path, Weather};
+use crm_sim::models::agents::Mood;
+use crm_sim::models::fence::Device;
+use crm_sim::models::network::{Path, Weather};
 use crm_sim::queue::Seat;
 use crm_sim::random::Random;
 
@@ -373,7 +373,7 @@ const START: Micros = 12 * SECOND;
 mod tests {
     use super::*;
     use crate::catalogue::{self, LAYOUTS};
-    use crm_sim::database::revisions;
+    use crm_sim::layouts::revisions;
     use crm_sim::trace::Trace;
     use crm_sim::world::World;
 

@@ -4,16 +4,16 @@
 use super::START;
 use crate::catalogue::{PAIR_EARLY, PAIR_PROXY, TRIO_NEEDS, TWO_SUPPLIES};
 use crm_sim::clock::{MILLI, Micros, SECOND};
-use crm_sim::drbd::DrbdFault;
-use crm_sim::fault_plan::{Begin, Plan, Profile};
+use crm_sim::faults::plan::{Begin, Plan, Profile};
 use crm_sim::faults::{Act, Fault, Kind, Wish};
-use crm_sim::fence::Device;
 use crm_sim::layouts::{self, Layout};
-use crm_sim::network::Path;
+use crm_sim::models::drbd::DrbdFault;
+use crm_sim::models::fence::Device;
+use crm_sim::models::network::Path;
+use crm_sim::models::wiring::SUPPLIES;
+use crm_sim::models::witness_store::{BACKUPS_MAX, Trouble};
 use crm_sim::queue::Seat;
 use crm_sim::random::Random;
-use crm_sim::wiring::SUPPLIES;
-use crm_sim::witness_store::{BACKUPS_MAX, Trouble};
 
 /// Adds faults of the wiring to a plan.
 pub(super) fn wiring(random: &mut Random, plan: &mut Plan) {

@@ -4,9 +4,9 @@
 use super::fault_choices::{Menu, Twist, apply, choices};
 use super::state_hash::digest;
 use crm_collections::SortedMap;
-use crm_sim::assumptions::Assumption;
 use crm_sim::clock::{Micros, SECOND};
-use crm_sim::ground_truth::Violation;
+use crm_sim::faults::assumptions::Assumption;
+use crm_sim::promises::ground_truth::Violation;
 use crm_sim::world::World;
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};

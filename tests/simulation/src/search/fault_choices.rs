@@ -3,10 +3,10 @@
 use super::workloads::LONG;
 use crm_core::data::packet::Message;
 use crm_core::data::witness_store::StoreAction;
-use crm_sim::assumptions::Assumption;
 use crm_sim::clock::{MILLI, Micros, SECOND};
-use crm_sim::invariants;
-use crm_sim::network::Path;
+use crm_sim::faults::assumptions::Assumption;
+use crm_sim::models::network::Path;
+use crm_sim::promises::invariants;
 use crm_sim::queue::{Happening, Seat};
 use crm_sim::world::World;
 

@@ -3,9 +3,9 @@
 
 use crm_core::data::witness_store::{StoreAction, StoreAnswer, StoreValue};
 use crm_core::types::hashing::{EPOCHS, VERSIONS};
-use crm_sim::assumptions::Assumption;
 use crm_sim::clock::Micros;
-use crm_sim::machine::Machine;
+use crm_sim::faults::assumptions::Assumption;
+use crm_sim::models::machine::Machine;
 use crm_sim::queue::{Datagram, Happening};
 use crm_sim::world::World;
 use std::hash::{Hash, Hasher};

@@ -3,10 +3,10 @@
 
 use crm_core::Shutdown;
 use crm_sim::clock::{MILLI, Micros, SECOND};
-use crm_sim::fault_plan::{Begin, Plan, Profile};
+use crm_sim::faults::plan::{Begin, Plan, Profile};
 use crm_sim::faults::{Act, Fault, Kind, Wish};
 use crm_sim::layouts::Layout;
-use crm_sim::network::Path;
+use crm_sim::models::network::Path;
 use crm_sim::queue::Happening;
 use crm_sim::trace::Trace;
 use crm_sim::world::World;

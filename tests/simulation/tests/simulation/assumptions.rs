@@ -1,7 +1,7 @@
 //! Each assumption carries something: with it broken, and it alone, a promise falls, and the same
 //! plans pass where it holds.
 
-use crm_sim::assumptions::Assumption;
+use crm_sim::faults::assumptions::Assumption;
 use crm_simulation::catalogue;
 use crm_simulation::random_plan;
 use crm_simulation::run::{Keep, run};

@@ -2,7 +2,7 @@
 //! rules, those among them that drawn faults did not find.
 
 use crm_core::rules;
-use crm_sim::assumptions::Assumption;
+use crm_sim::faults::assumptions::Assumption;
 use crm_sim::trace::Trace;
 use crm_simulation::broken_rules::Broken;
 use crm_simulation::search::{Bounds, Found, Menu, Path, Workload, explore, layouts, replay};

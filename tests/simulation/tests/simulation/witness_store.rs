@@ -4,13 +4,13 @@ use crm_core::data::status::{Status, Warning};
 use crm_core::data::witness_store::StoreFault;
 use crm_core::types::id::StoreId;
 use crm_sim::clock::{MILLI, Micros, SECOND};
-use crm_sim::fault_plan::{Begin, Plan, Profile};
+use crm_sim::faults::plan::{Begin, Plan, Profile};
 use crm_sim::faults::{Act, Fault, Kind, Wish};
 use crm_sim::layouts::{Layout, WITHOUT_STORE};
-use crm_sim::network::Path;
+use crm_sim::models::network::Path;
+use crm_sim::models::witness_store::Trouble;
 use crm_sim::queue::{Happening, Seat};
 use crm_sim::trace::Trace;
-use crm_sim::witness_store::Trouble;
 use crm_sim::world::World;
 use crm_simulation::catalogue;
 

@@ -5,7 +5,7 @@ use super::fault_disk::{Fault, FaultDisk, Skips, Snapshot};
 use super::sent_messages::{Promises, Violation};
 use crate::store::{Spare, StateFile, format};
 use crm_core::data::record::Stored;
-use crm_sim::write_log::Entry;
+use crm_sim::world::write_log::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;

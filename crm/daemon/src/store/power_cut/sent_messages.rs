@@ -2,7 +2,7 @@
 
 use crm_core::data::record::Stored;
 use crm_core::types::id::{Epoch, NodeId, Stamp};
-use crm_sim::write_log::Claim;
+use crm_sim::world::write_log::Claim;
 
 /// The highest values announced so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

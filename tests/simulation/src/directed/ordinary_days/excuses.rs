@@ -3,7 +3,7 @@
 use super::scene::{Node, Scene};
 use crm_core::model::WaitFor;
 use crm_sim::clock::{Micros, SECOND};
-use crm_sim::fence::Device;
+use crm_sim::models::fence::Device;
 use crm_sim::queue::Seat;
 use crm_sim::world::World;
 

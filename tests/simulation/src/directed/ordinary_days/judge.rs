@@ -4,7 +4,7 @@
 use super::excuses::{self, Excuse, NOTICE};
 use super::machines::State;
 use super::scene::Scene;
-use crate::directed::last_survivors::{advised, problems_of, status};
+use crate::directed::lost_nodes::last_survivors::{advised, problems_of, status};
 use crm_sim::clock::{Micros, SECOND};
 use crm_sim::queue::Seat;
 use crm_sim::world::World;

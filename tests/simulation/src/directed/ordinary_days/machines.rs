@@ -5,9 +5,9 @@ use crm_core::data::operation::{OpOutcome, OpResult};
 use crm_core::data::reboot::RebootStep;
 use crm_core::{Input, Shutdown};
 use crm_sim::clock::{MILLI, Micros, SECOND};
-use crm_sim::fence::Device;
-use crm_sim::planned_work::Work;
+use crm_sim::models::fence::Device;
 use crm_sim::queue::{Happening, Seat};
+use crm_sim::world::planned_work::Work;
 
 /// `TimeoutStopSec` of the unit.
 const STOP_TIMEOUT: Micros = 16 * 60 * SECOND;

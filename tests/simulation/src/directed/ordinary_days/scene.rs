@@ -3,7 +3,7 @@
 use super::machines::State;
 use crm_core::model::SyncMode;
 use crm_sim::clock::{Micros, SECOND};
-use crm_sim::ground_truth::CopyState;
+use crm_sim::promises::ground_truth::CopyState;
 use crm_sim::queue::Seat;
 use crm_sim::world::World;
 

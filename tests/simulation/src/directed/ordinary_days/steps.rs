@@ -5,7 +5,7 @@ use super::machines::State;
 use crm_core::data::command::Command;
 use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::faults::{Kind, Wish};
-use crm_sim::fence::Device;
+use crm_sim::models::fence::Device;
 use crm_sim::queue::Seat;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,8 +9,8 @@ use super::Call;
 use super::draft::{Tie, Unit};
 use super::moment::Moment;
 use crm_collections::SortedSet;
-use crm_sim::agent_log::PRIMARY;
-use crm_sim::coverage::Coverage;
+use crm_sim::models::agent_log::PRIMARY;
+use crm_sim::promises::coverage::Coverage;
 use std::cell::RefCell;
 use std::fmt::Arguments;
 

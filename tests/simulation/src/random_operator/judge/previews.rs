@@ -10,7 +10,7 @@ use crm_core::data::command::Command;
 use crm_core::data::preview::{GroupChange, Impact, Preview};
 use crm_core::data::status::Status;
 use crm_core::types::id::{GroupId, NodeId};
-use crm_sim::agent_log::{PRIMARY, STANDBY};
+use crm_sim::models::agent_log::{PRIMARY, STANDBY};
 
 fn entry<'a>(preview: &'a Preview, group: &Unit) -> Option<&'a GroupChange> {
     let id = GroupId::new(&group.name);

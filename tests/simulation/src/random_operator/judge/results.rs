@@ -3,8 +3,8 @@
 use super::{Excuse, Judged, ONLY_ONCE, REQUIRES, ROLLOUT, RUNS, SHOWN, Step};
 use crate::random_operator::draft::Unit;
 use crate::random_operator::{Call, Instance, Setup};
-use crm_sim::agent_log::STANDBY;
-use crm_sim::invariants::groups::UNFENCED;
+use crm_sim::models::agent_log::STANDBY;
+use crm_sim::promises::invariants::groups::UNFENCED;
 
 impl Step<'_> {
     /// What holds after every step, even with a fault.

@@ -5,7 +5,7 @@ use super::{Excuse, FEW_STOPS, Judged, NO_HARM, RETRY, Step, reachable};
 use crate::random_operator::Call;
 use crate::random_operator::draft::{Agent, Resource, Role, Tie, Unit};
 use crm_core::data::command::Command;
-use crm_sim::agent_log::{PRIMARY, STANDBY};
+use crm_sim::models::agent_log::{PRIMARY, STANDBY};
 
 type Cause = Option<&'static str>;
 

@@ -1,0 +1,391 @@
+//! The effect of each event on the simulated world.
+
+use crate::clock::{MILLI, SECOND};
+use crate::faults::Trigger;
+use crate::faults::assumptions::Assumption;
+use crate::models::fence::Request;
+use crate::models::machine::Mail;
+use crate::promises::ground_truth::Belief;
+use crate::promises::invariants;
+use crate::promises::observe;
+use crate::queue::{Datagram, Happening, Origin, Seat};
+use crate::world::World;
+use crate::world::sealed_packets::Opened;
+use crate::world::write_log::Entry;
+use crm_core::data::operation::{Action, OpOutcome};
+use crm_core::types::id::LinkId;
+use crm_core::{FenceResult, Input, Order};
+
+impl World {
+    pub fn happen(&mut self, what: Happening) {
+        if let Some(later) = self.stands_still(&what) {
+            self.queue.push(later, what);
+            return;
+        }
+        if let Happening::Synced { seat, .. } | Happening::DaemonStarts { seat, .. } = &what {
+            let disk = &mut self.machines[*seat].disk;
+            if disk.hangs {
+                disk.waiting.push(what);
+                return;
+            }
+        }
+        match what {
+            Happening::Wake { seat, run } => {
+                let machine = &mut self.machines[seat];
+                if machine.run != run || machine.frozen_until.is_some() {
+                    return;
+                }
+                let Some(daemon) = &mut machine.daemon else { return };
+                if daemon.wakes_at == Some(self.now) {
+                    daemon.wakes_at = None;
+                    self.give(seat, Input::Wake);
+                }
+            }
+            Happening::CloneWakes => self.give_clone(Input::Wake),
+            Happening::Arrives(datagram) => {
+                self.deliver_to_clone(&datagram);
+                self.arrives(datagram);
+            }
+            Happening::Synced { seat, run, write, failed } => {
+                if !self.machines[seat].runs(run) {
+                    return;
+                }
+                if failed {
+                    self.give(seat, Input::WriteFailed { reason: "no space left".to_owned() });
+                    return;
+                }
+                self.machines[seat].disk.synced(write);
+                self.diary.note(seat, || Entry::Synced(write));
+                observe::durable(self, seat);
+                self.give(seat, Input::Written { write });
+            }
+            Happening::ChildEnds { seat, boot, child, killed } => {
+                self.child_ends(seat, boot, child, killed)
+            }
+            Happening::ChildTimesOut { seat, boot, child } => {
+                let machine = &mut self.machines[seat];
+                if machine.boot == boot && machine.powered && machine.agents.mark_timed_out(child) {
+                    let at = self.now + machine.agents.kill_takes(&mut self.random.agents);
+                    self.queue.push(at, Happening::ChildEnds { seat, boot, child, killed: true });
+                }
+            }
+            Happening::Changed { seat, boot, group, resource } => {
+                if self.machines[seat].boot == boot {
+                    let what = "changed".to_owned();
+                    self.give(seat, Input::Changed { group, resource, what });
+                }
+            }
+            Happening::FenceExecutes { order } => self.fence_executes(order),
+            Happening::FenceReports { order, off } => self.fence_reports(order, off),
+            Happening::PowerAsked { seat, target } => self.power_asked(seat, target),
+            Happening::PowerRead { seat, run, target, device, on, asked } => {
+                if self.machines[seat].runs(run) {
+                    let target = self.machines[target].id.clone();
+                    self.give(seat, Input::PowerRead { target, device, on, asked });
+                }
+            }
+            Happening::PingEnds { seat, run, answered } => {
+                if self.machines[seat].runs(run) {
+                    self.give(seat, Input::Pinged { answered });
+                }
+            }
+            Happening::StoreExecutes { seat, run, id, action } => {
+                self.store_executes(seat, run, id, &action);
+            }
+            Happening::StoreAnswers { seat, run, id, answer } => {
+                self.store_answers(seat, run, id, std::sync::Arc::unwrap_or_clone(answer));
+            }
+            Happening::WatchdogBites { seat, boot } => {
+                let machine = &self.machines[seat];
+                if machine.boot != boot || !machine.powered || self.lacks(Assumption::Watchdog) {
+                    return;
+                }
+                match machine.watchdog {
+                    Some(_) if self.drbd.is_watchdog_stuck(seat) => {
+                        self.queue.push(self.now + SECOND, Happening::WatchdogBites { seat, boot });
+                    }
+                    Some(at) if at <= self.now => {
+                        self.power_off(seat, "the watchdog bites");
+                        self.queue.push(self.now + 4 * SECOND, Happening::PowerOn { seat });
+                    }
+                    Some(at) => self.queue.push(at, Happening::WatchdogBites { seat, boot }),
+                    None => {}
+                }
+            }
+            Happening::RolesTurn => self.roles_turn(),
+            Happening::Probe { seat, run, check, ends } => self.probe(seat, run, check, ends),
+            Happening::Reprobe { seat, run, check, request } => {
+                self.reprobe(seat, run, check, request);
+            }
+            Happening::ReadinessTurn => self.readiness_turn(),
+            Happening::DatabasesTurn => self.databases_turn(),
+            Happening::DrbdTurn => self.drbd_turn(),
+            Happening::PowerOn { seat } => self.boot(seat),
+            Happening::DaemonStarts { seat, boot } => {
+                if self.machines[seat].boot == boot {
+                    self.start_daemon(seat);
+                }
+            }
+            Happening::DaemonDies { seat, run } => {
+                if self.machines[seat].runs(run) {
+                    self.end_daemon(seat, "killed: it did not end in time");
+                    self.machines[seat].daemon_ended = true;
+                }
+            }
+            Happening::Thaws { seat } => self.thaws(seat),
+            Happening::Resumes { seat } => self.resumes(seat),
+            Happening::Strikes { fault } => self.strikes(fault),
+            Happening::FaultEnds { fault } => self.fault_ends(fault),
+            Happening::OperatorActs { act } => self.operator_acts(act),
+            Happening::LetGo { from, to } => {
+                for (at, datagram) in self.network.let_go(self.now, from, to) {
+                    self.queue.push(at, Happening::Arrives(datagram));
+                }
+            }
+            Happening::Heals => self.heals(),
+            Happening::TidiesUp => self.tidies_up(),
+            Happening::Phase => self.phase(),
+            Happening::Weighs => {
+                invariants::memory_is_bounded(self);
+                self.devices.forget_old(self.now);
+                self.ghost.forget_old();
+                self.queue.push(self.now + 20 * SECOND, Happening::Weighs);
+            }
+        }
+    }
+
+    fn arrives(&mut self, datagram: Datagram) {
+        let machine = &mut self.machines[datagram.to];
+        if machine.daemon.is_none() {
+            return;
+        }
+        if machine.frozen_until.is_some() {
+            machine.keep(Mail::Datagram(datagram));
+            return;
+        }
+        self.reads(datagram);
+    }
+
+    /// The daemon takes a datagram from its socket.
+    fn reads(&mut self, datagram: Datagram) {
+        let seat = datagram.to;
+        let Some(daemon) = &mut self.machines[seat].daemon else { return };
+        if datagram.origin == Origin::Forged || datagram.damaged {
+            self.figures.coverage.count("no_forged_packet_is_opened", None);
+        }
+        let opened = match &datagram.said {
+            Some(said) => Some(Opened::clone(said)),
+            None => daemon.envelope.open(self.now, &datagram.bytes),
+        };
+        let Some(opened) = opened else { return };
+        let Some(packet) = self.heard(seat, opened.packet) else { return };
+        self.trace.note(&[9, seat as u64, self.now, opened.counter]);
+        if datagram.origin == Origin::Forged || datagram.damaged {
+            invariants::no_forged_packet_is_opened(self, &datagram);
+            return;
+        }
+        let input = Input::Packet {
+            link: LinkId(datagram.link),
+            from: opened.from,
+            incarnation: opened.incarnation,
+            counter: opened.counter,
+            packet,
+        };
+        // An attacker who delivers what had been lost only delays it.
+        if datagram.origin == Origin::Replayed && observe::came_before(self, seat, &input) {
+            self.give_replayed(seat, input);
+            return;
+        }
+        observe::arrival(self, seat, &input);
+        if let Input::Packet { packet, .. } = &input {
+            observe::delivery(self, seat, datagram.from, packet);
+        }
+        self.give(seat, input);
+    }
+
+    /// I9: a replayed packet must change nothing. What time alone would do is done before.
+    fn give_replayed(&mut self, seat: Seat, input: Input) {
+        for _ in 0..3 {
+            self.give(seat, Input::Wake);
+        }
+        let machine = &mut self.machines[seat];
+        let Some(daemon) = &mut machine.daemon else { return };
+        let local = machine.clock.read(self.now);
+        let before = daemon.node.status(local);
+        let text = format!("{input:?}");
+        daemon.node.handle(local, input);
+        let after = daemon.node.status(local);
+        let mut outputs = Vec::new();
+        while let Some(output) = daemon.node.poll_output() {
+            outputs.push(output);
+        }
+        invariants::no_replayed_packet_changes_state(self, seat, &before, &after, &outputs, &text);
+        for output in outputs {
+            self.play_output(seat, output);
+        }
+        self.drain(seat);
+    }
+
+    fn child_ends(&mut self, seat: Seat, boot: u32, child: u64, killed: bool) {
+        if self.machines[seat].boot != boot || !self.machines[seat].powered {
+            return;
+        }
+        if !killed && self.drbd_call_waits(seat, child) {
+            let again = Happening::ChildEnds { seat, boot, child, killed };
+            return self.queue.push(self.now + 50 * MILLI, again);
+        }
+        let machine = &mut self.machines[seat];
+        let Some((child, mut result)) = machine.agents.end(&mut self.random.agents, child, killed)
+        else {
+            return;
+        };
+        self.ghost.resources_moved = true;
+        self.database_call_ends(seat, &child, &mut result);
+        self.mirror_call_ends(seat, &child, &mut result);
+        self.drbd_call_ends(seat, &child, &mut result);
+        let machine = &self.machines[seat];
+        let state = machine.agents.state(&child.key);
+        let (group, resource) = child.key.clone();
+        self.trace.note(&[10, seat as u64, self.now, state as u64, child.action as u64]);
+        let is_routine = child.action == Action::Status && result.outcome == OpOutcome::Done;
+        if self.trace.wanted() && !is_routine {
+            self.trace.line(
+                self.now,
+                machine.id.as_str(),
+                "ended",
+                format_args!(
+                    "{} {group}/{resource}: {}, is {}",
+                    child.action.as_str(),
+                    crm_api::describe_outcome(result.outcome),
+                    state.word()
+                ),
+            );
+        }
+
+        let key = self.identity(seat, &child.key);
+        if !state.holds() {
+            self.ghost.started_on.remove(&key);
+        }
+        if machine.run != child.run || machine.daemon.is_none() {
+            return;
+        }
+
+        let before = self.ghost.beliefs.get(&key).copied().unwrap_or(Belief::Unknown);
+        let belief = match (child.action, result.outcome) {
+            (Action::Start, OpOutcome::Done) => Belief::Running,
+            (Action::Stop, OpOutcome::Done) => Belief::Stopped,
+            (Action::Status, OpOutcome::Done | OpOutcome::RunningPromoted) => Belief::Running,
+            (Action::Status, OpOutcome::NotRunning) => Belief::Stopped,
+            // AS6: what nobody started since the boot does not run, whatever a failed look says.
+            (Action::Status, _) if !machine.agents.was_started(&child.key) => Belief::Stopped,
+            // A check that fails does not undo a successful stop.
+            (Action::Status, _) if before == Belief::Stopped => before,
+            // A look that was cut off says nothing new.
+            (Action::Status, OpOutcome::TimedOut | OpOutcome::Cancelled) => before,
+            _ => Belief::Doubtful,
+        };
+        self.ghost.beliefs.insert(key, belief);
+        self.give(seat, Input::Finished { op: child.op, result });
+    }
+
+    fn fence_executes(&mut self, order: u64) {
+        let Some(request) = self.devices.requests.get_mut(&order) else { return };
+        if request.cancelled {
+            return;
+        }
+        let (target, by, device) = (request.target, request.by, request.device.clone());
+        let Some(switched) = self.reports_on(target, &device) else { return };
+        let ends = self.cuts(target, &device);
+        let was_on = ends && self.machines[target].powered;
+        if let Some(request) = self.devices.requests.get_mut(&order) {
+            (request.executed, request.ended, request.switched) =
+                (Some(self.now), was_on, switched);
+        }
+        if ends {
+            self.power_off(target, "fenced");
+        }
+        let machine = &self.machines[target];
+        if was_on && !machine.lost {
+            let wait = if machine.boots_fast {
+                self.random.power.between(MILLI, 300 * MILLI)
+            } else {
+                self.random.power.spread(4 * SECOND, 40 * SECOND)
+            };
+            self.queue.push(self.now + wait, Happening::PowerOn { seat: target });
+        }
+        self.moment(Trigger::FenceExecuted, by);
+    }
+
+    fn fence_reports(&mut self, order: u64, off: bool) {
+        let Some(request) = self.devices.requests.get_mut(&order) else { return };
+        if std::mem::replace(&mut request.reported, true) {
+            return;
+        }
+        let Request { by, run, id, target, device, lie, executed, switched, .. } = request.clone();
+        let cuts = matches!(request.order, Order::Cut { .. });
+        let silent = FenceResult::Failed { reason: "no answer from the device".to_owned() };
+        let result = match (off, cuts) {
+            (false, _) => silent,
+            (true, _) if lie => {
+                self.misleads(target, &device);
+                FenceResult::Off
+            }
+            (true, true) if executed.is_none() => silent,
+            // A `command` does not say whether it had anything to do.
+            (true, true) if switched || device.agent == "command" => FenceResult::Off,
+            (true, true) => FenceResult::AlreadyOff,
+            (true, false) => match self.reports_on(target, &device) {
+                Some(true) => FenceResult::On,
+                Some(false) if self.devices.need_checks && !crm_config::reads_power(&device) => {
+                    FenceResult::SeemsOff
+                }
+                Some(false) => FenceResult::Off,
+                None => silent,
+            },
+        };
+        let off = matches!(result, FenceResult::Off | FenceResult::AlreadyOff);
+        if let Some(request) =
+            self.devices.requests.get_mut(&order).filter(|_| off && !cuts && !lie)
+        {
+            request.executed = Some(self.now);
+        }
+        self.trace.note(&[11, by as u64, self.now, u64::from(off)]);
+        if self.machines[by].runs(run) {
+            let name = self.machines[by].id.clone();
+            let answer = match &result {
+                FenceResult::Off => "off",
+                FenceResult::AlreadyOff => "already off",
+                FenceResult::SeemsOff => "seems off",
+                FenceResult::On => "on",
+                FenceResult::Failed { reason } => &format!("failed: {reason}"),
+            };
+            self.trace.line(self.now, name.as_str(), "fenced", format_args!("{id}: {answer}"));
+            self.give(by, Input::Fenced { request: id, result });
+            self.moment(Trigger::FenceReported, by);
+        }
+    }
+
+    fn thaws(&mut self, seat: Seat) {
+        let machine = &mut self.machines[seat];
+        if machine.frozen_until.is_none_or(|until| until > self.now) {
+            return;
+        }
+        machine.frozen_until = None;
+        self.trace.line(self.now, machine.id.as_str(), "thaws", format_args!(""));
+        let backlog = std::mem::take(&mut machine.backlog);
+        let clock_first = self.random.daemon.chance(500);
+        self.machines[seat].says_the_rest = true;
+        self.drain(seat);
+        self.machines[seat].says_the_rest = false;
+        if clock_first {
+            self.give(seat, Input::Wake);
+        }
+        for mail in backlog {
+            match mail {
+                Mail::Input(input) => self.give(seat, input),
+                Mail::Datagram(datagram) => self.arrives(datagram),
+            }
+        }
+        self.give(seat, Input::Wake);
+    }
+}

@@ -1,0 +1,214 @@
+//! R6: two nodes lose contact, and each can fence the other. One machine must survive. The devices'
+//! times were measured, but they are sometimes quicker and sometimes slower.
+
+use crate::directed::driver::{Driver, runs};
+use crate::directed::{Course, NEVER};
+use crm_collections::{SortedMap, SortedSet};
+use crm_sim::clock::{MILLI, Micros, SECOND};
+use crm_sim::faults::Kind;
+use crm_sim::faults::plan::{Begin, Plan, Profile};
+use crm_sim::models::fence::Measured;
+use crm_sim::models::network::Path;
+use crm_sim::queue::Seat;
+use crm_sim::random::Random;
+use crm_sim::trace::Trace;
+use crm_sim::world::World;
+use std::fmt;
+
+/// What devices were measured to take: a switch in software, a board that presses the power button.
+const ACTS: (Micros, Micros) = (5 * MILLI, 6 * SECOND);
+/// In truth, in thousandths of that.
+const PACE: (u64, u64) = (100, 3000);
+/// Longest until a cut is decided, and what ran runs again.
+const DECIDED: Micros = 200 * SECOND;
+/// Failures that are named.
+const NAMED_MAX: usize = 5;
+
+/// Many cuts, a few hundred from each beginning.
+#[derive(Clone, Copy, Debug)]
+pub struct Cuts {
+    pace: (u64, u64),
+}
+
+/// What became of them.
+#[derive(Clone, Debug, Default)]
+pub struct Tally {
+    pub cuts: u64,
+    /// Neither machine was left.
+    pub both_off: u64,
+    /// Neither was switched off in time, or what ran does not run again.
+    pub undecided: u64,
+    /// Promises that broke.
+    pub broken: SortedMap<&'static str, u64>,
+    /// Beginning and number of the first that went wrong.
+    pub named: Vec<String>,
+    /// Until everything ran again, for each cut.
+    took: Vec<Micros>,
+}
+
+impl Cuts {
+    pub const OF_ONE_BEGINNING: u64 = 250;
+
+    /// Devices that take so many times as long as was measured, or 0.1 to 3 times.
+    #[must_use]
+    pub fn new(slower: Option<u64>) -> Cuts {
+        Cuts { pace: slower.map_or(PACE, |times| (times * 1000, times * 1000)) }
+    }
+
+    /// Lets a cluster come up, and cuts it in so many ways.
+    ///
+    /// # Errors
+    /// A layout that cannot be parsed.
+    pub fn run(&self, beginning: u64) -> Result<Tally, String> {
+        let plan = Plan {
+            seed: beginning,
+            layout: Course::Cut.layout()?,
+            profile: Profile::Mixed,
+            faults: Vec::new(),
+            acts: Vec::new(),
+            heals: NEVER,
+            begin: Begin::Founded,
+            last_blow: None,
+            breaks: None,
+        };
+        let dice = Random::new(beginning).fork("cuts");
+        let mut driver = Driver { world: World::new(plan, Trace::silent())?, dice };
+        let mut tally = Tally::default();
+        if prepare(&mut driver, self.pace).is_none() {
+            let wait = driver.world.newest_committed().map(|(_, record)| record.tie_wait);
+            let (now, known) = (driver.world.now / SECOND, driver.world.devices.measured);
+            let what = format!("the cluster is not ready after {now} s: {wait:?}, {known:?}");
+            tally.fails(beginning, 0, &what);
+            tally.undecided += 1;
+            return Ok(tally);
+        }
+        for number in 0..Cuts::OF_ONE_BEGINNING {
+            let dice = driver.dice.fork(&number.to_string());
+            let mut one = Driver { world: driver.world.clone(), dice };
+            one.world.draws_anew(&one.dice.fork("world"));
+            let began = one.world.now;
+            let decided = strikes(&mut one);
+            tally.cuts += 1;
+            if let Some(violation) = &one.world.ghost.violation {
+                *tally.broken.entry(violation.invariant).or_default() += 1;
+                tally.fails(beginning, number, violation.invariant);
+            } else if ended(&one.world).len() > 1 {
+                tally.both_off += 1;
+                tally.fails(beginning, number, "both machines are off");
+            } else if decided.is_none() {
+                tally.undecided += 1;
+                tally.fails(beginning, number, "undecided");
+            }
+            tally.took.push(one.world.now - began);
+        }
+        Ok(tally)
+    }
+}
+
+impl Tally {
+    fn fails(&mut self, beginning: u64, number: u64, what: &str) {
+        if self.named.len() < NAMED_MAX {
+            self.named.push(format!("beginning {beginning}, cut {number}: {what}"));
+        }
+    }
+
+    pub fn add(&mut self, other: Tally) {
+        self.cuts += other.cuts;
+        self.both_off += other.both_off;
+        self.undecided += other.undecided;
+        self.took.extend(other.took);
+        for (promise, count) in other.broken {
+            *self.broken.entry(promise).or_default() += count;
+        }
+        let room = NAMED_MAX.saturating_sub(self.named.len());
+        self.named.extend(other.named.into_iter().take(room));
+    }
+
+    #[must_use]
+    pub fn is_sound(&self) -> bool {
+        self.both_off == 0 && self.undecided == 0 && self.broken.is_empty()
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut took = self.took.clone();
+        took.sort_unstable();
+        let at = |part: usize| took.get(took.len() * part / 100).map_or(0.0, |t| *t as f64 / 1e6);
+        write!(
+            f,
+            "{} cuts: both machines off in {}, undecided {}, broken promises {:?}; until everything ran: median {:.1} s, 95 % within {:.1} s",
+            self.cuts,
+            self.both_off,
+            self.undecided,
+            self.broken,
+            at(50),
+            at(95)
+        )?;
+        self.named.iter().try_for_each(|line| write!(f, "\n  {line}"))
+    }
+}
+
+/// The directed plan: one beginning, one cut.
+pub(in crate::directed) fn cut(driver: &mut Driver) -> Option<()> {
+    prepare(driver, PACE)?;
+    let decided = strikes(driver);
+    if ended(&driver.world).len() > 1 && driver.world.ghost.violation.is_none() {
+        let detail = "each machine was switched off on behalf of the other".to_owned();
+        driver.world.blame("a_cut_leaves_one_machine_on", detail);
+    }
+    decided
+}
+
+/// Everything runs somewhere, and the record says how long the devices take.
+fn prepare(driver: &mut Driver, (least, most): (u64, u64)) -> Option<()> {
+    for machine in &mut driver.world.machines {
+        // Beside the first release nothing is measured.
+        (machine.former, machine.was_former) = (false, false);
+    }
+    let acts = driver.dice.spread(ACTS.0, ACTS.1);
+    driver.world.devices.measured = Some(Measured { acts, least, most });
+    driver.settles()?;
+    for group in 0..driver.world.cluster.groups.len() {
+        let to = driver.dice.index(2);
+        driver.brings(group, to)?;
+    }
+    driver.waits(SECOND)?;
+    let (_, record) = driver.world.newest_committed()?;
+    let (wait, bound) = (record.tie_wait, driver.world.cluster.fencing.worst_case());
+    // For a device that is nearly as slow as its timeout the record names no wait: the longest one stays.
+    let fits = wait.now.0 >= 3 * acts || (wait.now.0 == 0 && 8 * acts > bound.0);
+    (wait.now == wait.before && wait.now <= bound && fits).then_some(())
+}
+
+/// Cuts at any moment, often one way first, and goes on until that is decided.
+fn strikes(driver: &mut Driver) -> Option<()> {
+    let at = driver.world.now + driver.dice.below(500 * MILLI);
+    driver.world.run_until(at).is_none().then_some(())?;
+    let from = driver.dice.index(2);
+    let way = |from: Seat| Kind::Cut(vec![Path { from, to: 1 - from, link: None }]);
+    driver.strikes(way(from), NEVER);
+    if driver.dice.chance(500) {
+        let later = driver.world.now + driver.dice.spread(MILLI, 3 * SECOND);
+        driver.world.run_until(later).is_none().then_some(())?;
+    }
+    driver.strikes(way(1 - from), NEVER);
+    driver.until(DECIDED, is_decided)
+}
+
+/// Machines that were on when a device switched them off.
+fn ended(world: &World) -> SortedSet<Seat> {
+    let requests = world.devices.requests.values();
+    requests.filter(|request| request.ended).map(|request| request.target).collect()
+}
+
+/// Both are off; or one is, the other runs everything, and no device has anything left to do.
+fn is_decided(world: &World) -> bool {
+    let ended = ended(world);
+    let Some(dead) = ended.first() else { return false };
+    let waits = world.devices.requests.values().any(|request| {
+        request.executes.is_some() && request.executed.is_none() && !request.cancelled
+    });
+    let all_run = (0..world.cluster.groups.len()).all(|group| runs(world, 1 - dead, group));
+    ended.len() > 1 || (all_run && !waits)
+}
