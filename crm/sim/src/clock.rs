@@ -41,7 +41,7 @@ impl Clock {
         self.offset = self.offset.saturating_add(by);
     }
 
-    /// The clock stood still for so long (AS2 excludes it).
+    /// Sets the clock back by the time for which it stood still (AS2 excludes this).
     pub fn stood_still(&mut self, time: Micros) {
         self.booted = self.booted.saturating_add(time);
     }

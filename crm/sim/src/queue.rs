@@ -17,9 +17,9 @@ pub type Seat = usize;
 pub enum Origin {
     /// Sent by a node, and delivered (perhaps late, perhaps twice, perhaps damaged).
     Genuine,
-    /// Recorded earlier by somebody on the network and sent again (I9).
+    /// Recorded by an attacker on the network, and sent again (I9).
     Replayed,
-    /// Made by somebody without this cluster's key, or of another cluster (I9).
+    /// Made by an attacker without this cluster's key, or by another cluster (I9).
     Forged,
 }
 
@@ -32,11 +32,11 @@ pub struct Datagram {
     pub bytes: Arc<[u8]>,
     pub origin: Origin,
     pub damaged: bool,
-    /// What it says, in a world that seals nothing; it has no bytes then.
+    /// The content, in a world that seals no packets. The datagram then has no bytes.
     pub said: Option<Arc<Opened>>,
 }
 
-/// One thing that happens. Events of an earlier boot, daemon or child are void when they come.
+/// An event. Events of an earlier boot, daemon instance or child are ignored.
 #[derive(Clone, Debug)]
 pub enum Happening {
     /// A node's own deadline.
@@ -166,17 +166,17 @@ pub enum Happening {
     },
     /// Everything heals now.
     Heals,
-    /// The operator looks whether the healed cluster needs a hand.
+    /// The operator checks whether the healed cluster needs any commands.
     TidiesUp,
     /// A step of the phases after healing.
     Phase,
-    /// Whoever manages the roles looks and decides.
+    /// The external manager of the roles checks them and decides.
     RolesTurn,
     /// Clients write to the managed databases, and standbys receive.
     DatabasesTurn,
     /// Primaries write, and DRBD notices what has changed.
     DrbdTurn,
-    /// A regular look at sizes.
+    /// The regular check of the memory bounds.
     Weighs,
 }
 
@@ -205,7 +205,7 @@ impl Ord for Entry {
     }
 }
 
-/// The future.
+/// The future events.
 #[derive(Clone, Debug, Default)]
 pub struct Queue {
     heap: BinaryHeap<Entry>,

@@ -7,7 +7,8 @@
 #[derive(Clone, Debug)]
 pub struct Random {
     state: u64,
-    /// Always the least that may be drawn, and never by chance: for a search, which chooses itself.
+    /// Every draw returns the smallest value, and no chance comes true. The search uses this,
+    /// because it makes the choices itself.
     least: bool,
 }
 
@@ -19,7 +20,7 @@ impl Random {
         random
     }
 
-    /// No chance at all: the least of every range, and numbers in order.
+    /// A stream without randomness: the smallest value of every range, and consecutive numbers.
     #[must_use]
     pub fn least() -> Random {
         Random { state: 0, least: true }
@@ -75,7 +76,8 @@ impl Random {
         self.below(length as u64) as usize
     }
 
-    /// A value whose logarithm is spread evenly over `low..=high`: short and long are equally likely.
+    /// A value whose logarithm is spread evenly over `low..=high`: short and long are equally
+    /// likely.
     pub fn spread(&mut self, low: u64, high: u64) -> u64 {
         let low = low.max(1);
         if self.least {

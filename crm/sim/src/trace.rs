@@ -22,7 +22,7 @@ impl fmt::Display for Entry {
     }
 }
 
-/// The lines are kept only when somebody wants to read them; the digest always is.
+/// The trace of a run. The digest is always computed, but the lines are kept only on request.
 #[derive(Clone, Debug, Default)]
 pub struct Trace {
     lines: Option<VecDeque<Entry>>,
@@ -60,7 +60,7 @@ impl Trace {
         self.digest
     }
 
-    /// Takes numbers into the digest: cheap, always done.
+    /// Adds numbers to the digest. This is cheap, and is always done.
     pub fn note(&mut self, numbers: &[u64]) {
         for number in numbers {
             self.digest =

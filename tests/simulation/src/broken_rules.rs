@@ -11,30 +11,30 @@ use crm_core::rules::Rule;
 use crm_sim::faults::plan::Profile;
 use crm_sim::promises::ground_truth::Violation;
 
-/// A rule broken on purpose, or a few at once where one stands behind another.
+/// A rule that is broken on purpose, or several rules if they back each other up.
 #[derive(Clone, Copy)]
 pub struct Broken {
     pub name: &'static str,
     /// Any of these promises may catch it first.
     pub caught_by: &'static [&'static str],
     pub place: Hunt,
-    /// Where to begin looking: a seed that caught it when this was written.
+    /// The first seed to try. The broken rule was caught at this seed when the entry was written.
     pub from: u64,
-    /// It is caught within this many seeds.
+    /// The broken rule is caught within this many seeds.
     pub seeds: u64,
     pub rules: &'static [Rule],
 }
 
-/// Where a broken rule is looked for.
+/// The plans in which a broken rule must be caught.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hunt {
-    /// In drawn plans of a layout.
+    /// Random plans on this layout.
     Drawn(&'static str, Option<Profile>),
-    /// In a plan that follows the trace of its hole.
+    /// The directed plan that reproduces the rule's hole.
     Directed(Course),
 }
 
-/// A seed that a promise caught.
+/// A seed at which a promise caught the broken rule.
 #[derive(Clone, Debug)]
 pub struct Caught {
     pub seed: u64,
@@ -54,7 +54,7 @@ impl Broken {
         all().into_iter().find(|broken| broken.name == name)
     }
 
-    /// What breaks at this seed under these rules.
+    /// Runs one seed under the runner's rules, and returns the violation, if any.
     ///
     /// # Errors
     /// No layout of that name, or one that cannot be parsed.
@@ -69,7 +69,7 @@ impl Broken {
         Ok(verdict.violation)
     }
 
-    /// The first seed that the right promise catches.
+    /// Finds the first seed at which an expected promise is violated.
     ///
     /// # Errors
     /// As [`Broken::at`].
@@ -84,7 +84,7 @@ impl Broken {
         Ok(None)
     }
 
-    /// Where it is looked for, in words.
+    /// Describes the plans in which the broken rule must be caught.
     #[must_use]
     pub fn told(&self) -> String {
         match self.place {

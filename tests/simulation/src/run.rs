@@ -5,7 +5,7 @@ use crm_sim::promises::ground_truth::Violation;
 use crm_sim::trace::Trace;
 use crm_sim::world::{Figures, World};
 
-/// What became of a plan.
+/// The result of running a plan.
 #[derive(Clone, Debug)]
 pub struct Verdict {
     pub violation: Option<Violation>,
@@ -18,7 +18,7 @@ pub struct Verdict {
     pub lines: Vec<String>,
 }
 
-/// How much is written down.
+/// How much of the trace is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
     Nothing,

@@ -1,5 +1,5 @@
-//! Scenarios as text: commands, a line `----`, and what is to be seen. The runner rewrites what is
-//! to be seen when `INSTA_UPDATE=always` is set, so that a change of behaviour is read as a difference.
+//! Scenarios as text: commands, a line `----`, and the expected output. With `INSTA_UPDATE=always`
+//! the test rewrites the expected output, so that a change of behaviour shows as a difference.
 //!
 //! `cluster LAYOUT [seed=N]` · `run SPAN` · `keys add|switch|drop NODE…` · and the commands of
 //! [`crm_sim::faults::scenario_commands`].
@@ -13,7 +13,7 @@ use crm_sim::trace::{Entry, Trace};
 use crm_sim::world::World;
 use std::fmt::Write;
 
-/// Runs a scenario text and returns it with what was seen in place of what was expected.
+/// Runs a scenario, and returns its text with the actual output in place of the expected one.
 ///
 /// # Errors
 /// The line that is not understood, or a promise that broke.
@@ -123,7 +123,7 @@ impl Stage {
     }
 }
 
-/// What the nodes said since the last time, and where everything stands in truth.
+/// The nodes' messages since the last call, and the true state of the cluster.
 fn show(world: &mut World) -> Result<String, String> {
     if let Some(violation) = &world.ghost.violation {
         return Err(format!("{}: {}", violation.invariant, violation.detail));
@@ -172,5 +172,5 @@ fn show(world: &mut World) -> Result<String, String> {
 
 /// Lines of the trace that a scenario shows.
 const SHOWN: &[&str] = &["event", "warning", "error", "fenced", "answers", "power-off"];
-/// A scenario heals when it says so.
+/// No scheduled healing: a scenario has the command `heal`.
 const NEVER: Micros = 1 << 60;

@@ -8,7 +8,7 @@ use crate::world::World;
 /// What the product takes for granted about its surroundings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assumption {
-    /// AS1: what was synced is there after a loss of power.
+    /// AS1: synced data survives a loss of power.
     Disk,
     /// AS2: clocks of any two nodes differ by at most 1 % and never stop.
     Clock,
@@ -16,13 +16,13 @@ pub enum Assumption {
     Fencing,
     /// AS4: the watchdog resets a machine that is not fed.
     Watchdog,
-    /// AS5: the network does not hold the key.
+    /// AS5: an attacker on the network does not have the key.
     Network,
-    /// AS6: nobody but crm starts what crm manages.
+    /// AS6: only crm starts the resources that it manages.
     Starter,
 }
 
-/// Each by its name in the documents, and what breaking it does here.
+/// Each assumption with its name in the manual, and how the simulator breaks it.
 pub const ASSUMPTIONS: &[(&str, Assumption, &str)] = &[
     ("as1", Assumption::Disk, "a disk forgets synced writes when the power goes"),
     ("as2", Assumption::Clock, "clocks run up to 88 % too slow or too fast"),
@@ -62,7 +62,7 @@ impl World {
         Clock::new(self.now, offset, drift)
     }
 
-    /// AS6: what an init script or a person might start behind crm's back.
+    /// Starts a resource behind crm's back, as an init script or a person might (AS6).
     pub(crate) fn somebody_starts(&mut self, seat: Seat, which: usize) {
         let Some(key) = self.key(which) else { return };
         let machine = &mut self.machines[seat];

@@ -1,10 +1,10 @@
 //! A clone: a second machine that boots from a copy of a node's disk while the original runs (R27).
 //!
-//! The clone runs the real core, and receives what is sent to the original. It must never start a
-//! resource, fence a node or vote. Until a peer has refused it, nothing tells it from a node that
-//! has rebooted while its earlier instance is out of reach (AS1), so it is switched off if the
-//! cluster is disturbed before that. It is also switched off with the original, whose place it
-//! could then rightly take.
+//! The clone runs the real core, and receives the packets that are sent to the original. It must
+//! never start a resource, fence a node or vote. Until a peer has refused it, a clone looks like a
+//! node that has rebooted while its earlier instance is unreachable (AS1). The clone is therefore
+//! switched off if the cluster is disturbed before that refusal. It is also switched off together
+//! with the original, because it could then rightly take the original's place.
 
 use crate::layouts;
 use crate::queue::{Datagram, Happening, Origin, Seat};
@@ -26,7 +26,7 @@ pub struct ClonedNode {
     boot: u32,
     node: Node,
     envelope: Envelope,
-    /// A peer has told it that the name is in use.
+    /// A peer has reported to the clone that its name is in use.
     refused: bool,
     wakes_at: u64,
 }
@@ -63,7 +63,8 @@ impl World {
         self.give_clone(Input::Wake);
     }
 
-    /// A packet that is still on its way would let the clone take its original's place after all.
+    /// Whether the input comes from a clone that was switched off. Such a late packet would let the
+    /// clone take the original's place after all.
     pub(crate) fn is_from_ended_clone(&self, input: &Input) -> bool {
         let Input::Packet { incarnation, .. } = input else { return false };
         self.ghost.clones.get(incarnation).is_some_and(|(seat, boot)| {

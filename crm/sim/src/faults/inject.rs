@@ -63,7 +63,8 @@ impl World {
                 self.power_off(seat, "crash with the loss of its disk");
                 let store = StoreId(self.random.power.next_u128());
                 self.machines[seat].disk = Disk::new(Stored::new(store));
-                // What the old one said binds no new store, and nobody counts its votes for the old one's (R18).
+                // The old store's votes and epochs do not bind the new store, and the new store's
+                // votes do not count for the old one (R18).
                 self.ghost.epochs.remove(&seat);
                 self.queue.push(end, Happening::PowerOn { seat });
             }
@@ -152,7 +153,7 @@ impl World {
         }
     }
 
-    /// What waited for a disk goes on.
+    /// Resumes the events that waited for a hanging disk.
     pub fn disk_answers(&mut self, seat: Seat) {
         let disk = &mut self.machines[seat].disk;
         disk.hangs = false;
@@ -261,7 +262,7 @@ impl World {
         }
     }
 
-    /// Something happened that an armed fault waited for.
+    /// Reports a trigger to the armed faults that wait for it.
     pub(crate) fn moment(&mut self, moment: Trigger, seat: Seat) {
         if self.armed.is_empty() || self.healed {
             return;

@@ -1,5 +1,5 @@
-//! Every kind of fault, and every command an operator may give, as plain values: a plan is a list
-//! of them, so that it can be printed, shortened and replayed.
+//! Every kind of fault and every operator's command, as plain values. A [`plan`] is a list of these
+//! values, so it can be printed, shortened and replayed. `inject` carries the faults out.
 
 pub mod assumptions;
 pub mod clones;
@@ -20,7 +20,7 @@ use crate::queue::Seat;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     pub at: Micros,
-    /// For faults that last; ends with the plan at the latest.
+    /// The duration of a lasting fault. Every fault ends when the plan heals, at the latest.
     pub lasts: Micros,
     pub kind: Kind,
 }
@@ -34,7 +34,7 @@ pub enum Kind {
         from: Seat,
         to: Seat,
     },
-    /// Messages of one sort are lost on this way, and all others pass.
+    /// Messages of one sort are lost in this direction, and all others pass.
     Lose {
         from: Seat,
         to: Seat,
@@ -58,11 +58,11 @@ pub enum Kind {
     Leave {
         seat: Seat,
     },
-    /// The daemon gets nothing; its clock goes on.
+    /// The daemon receives no input, and its clock keeps running.
     Freeze {
         seat: Seat,
     },
-    /// The machine stands still, and its clock shows only so much of it (AS2 is broken).
+    /// The machine is paused, and its clock advances only by `ticks` (AS2 is broken).
     Pause {
         seat: Seat,
         ticks: Micros,
@@ -71,15 +71,15 @@ pub enum Kind {
         seat: Seat,
         slowness: Micros,
     },
-    /// No write ends, and no daemon can read its store, before the fault does.
+    /// Until the fault ends, no write completes and no daemon can read its store.
     HangingDisk {
         seat: Seat,
     },
     BrokenDisk {
         seat: Seat,
     },
-    /// The machine loses power and its disk, and boots with an empty one when the fault ends: for the
-    /// witness, which is created anew and never restored (R18).
+    /// The machine loses power and its disk, and boots with an empty one when the fault ends: for
+    /// the witness, which is created anew and never restored (R18).
     EmptyDisk {
         seat: Seat,
     },
@@ -87,13 +87,13 @@ pub enum Kind {
         seat: Seat,
         mood: Mood,
     },
-    /// A running resource dies; the kernel tells the daemon, or nobody does.
+    /// A running resource dies, with or without a notification from the kernel.
     Death {
         seat: Seat,
         which: usize,
         told: bool,
     },
-    /// The kernel tells of a change that is none.
+    /// The kernel reports a change although nothing has changed.
     Rumour {
         seat: Seat,
         which: usize,
@@ -121,12 +121,12 @@ pub enum Kind {
         count: u32,
         rare: bool,
     },
-    /// Packets of somebody without this cluster's key, or of another cluster.
+    /// Packets from an attacker without this cluster's key, or from another cluster.
     Forge {
         to: Seat,
         count: u32,
     },
-    /// Somebody else than crm starts a resource (AS6 is broken).
+    /// A resource is started behind crm's back (AS6 is broken).
     ManualStart {
         seat: Seat,
         which: usize,
@@ -135,7 +135,8 @@ pub enum Kind {
     Clone {
         seat: Seat,
     },
-    /// The machine's database is replaced with a backup, so many writes older than its recorded position.
+    /// The machine's database is replaced with a backup that is `writes` writes older than its
+    /// recorded position.
     RestoredDatabase {
         seat: Seat,
         writes: u64,
@@ -145,7 +146,7 @@ pub enum Kind {
     /// The witness's store misbehaves.
     Store(crate::models::witness_store::Trouble),
     StoreEmptied,
-    /// The store gets back the value from so many writes ago.
+    /// The store is restored to its value from `writes` writes ago.
     StoreRestored {
         writes: usize,
     },
@@ -177,7 +178,7 @@ pub enum Kind {
     },
     /// The clients write faster than a copy can follow.
     BulkLoad,
-    /// Once, when something particular happens while the fault lasts.
+    /// A fault that is injected once, when the trigger occurs within the fault's duration.
     When {
         trigger: Trigger,
         skip: u32,
@@ -202,7 +203,7 @@ pub enum Trigger {
     Writes,
 }
 
-/// What goes wrong at such a moment, to the machine that it happens to or to another.
+/// The fault that a trigger causes, on the machine where the trigger occurred or on another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blow {
     Crash {
@@ -217,12 +218,12 @@ pub enum Blow {
         other: bool,
         lasts: Micros,
     },
-    /// Nothing gets out of it, or nothing gets in or out.
+    /// The machine's outgoing packets are lost, or its packets in both directions.
     Isolate {
         one_way: bool,
         lasts: Micros,
     },
-    /// What it sends is held back.
+    /// The machine's outgoing packets are held back.
     Hold {
         lasts: Micros,
     },
@@ -285,7 +286,8 @@ pub struct Act {
     pub wish: Wish,
 }
 
-/// What the operator wants, by positions in the layout. The everywhere services come after the groups.
+/// What the operator wants, by positions in the layout. The everywhere services come after the
+/// groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wish {
     Start {
@@ -317,11 +319,13 @@ pub enum Wish {
     Apply {
         revision: u64,
     },
-    /// Given only of a machine that is off and knows no newer record, as a careful operator does (H23).
+    /// Confirms only a machine that is off and has no newer record, as a careful operator does
+    /// (H23).
     ConfirmDead {
         node: Seat,
     },
-    /// Given of a machine that is off, whatever it knew: what was committed there only is given up (H23, H35).
+    /// Confirms a machine that is off, whatever record it has. Changes that only this machine has
+    /// committed are given up (H23, H35).
     AcceptLoss {
         node: Seat,
     },

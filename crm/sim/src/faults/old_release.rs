@@ -10,13 +10,13 @@ use crm_core::data::packet::{MINOR_LOWEST, Packet};
 use crm_core::data::record::Stored;
 use std::borrow::Cow;
 
-/// Of a thousand clusters, those in which versions differ.
+/// The share of clusters with mixed versions, per thousand.
 const MIXED_PER_MILLE: u64 = 300;
 
 /// Which of the machines begin with the first release.
 pub(crate) fn former(root: &Random, plan: &Plan, machines: usize) -> Vec<bool> {
     let mut random = root.fork("releases");
-    // Where nothing goes wrong, somebody rehearses the present program.
+    // Calm runs, such as those of `crm verify`, use only the present release.
     let mixed = random.chance(MIXED_PER_MILLE) && plan.profile != Profile::Calm;
     (0..machines).map(|_| mixed && random.chance(500)).collect()
 }
@@ -27,8 +27,7 @@ fn needs(stored: &Stored) -> u8 {
 }
 
 impl World {
-    /// The package was replaced: by the newer one, or by the former one where that can still be
-    /// done.
+    /// Applies a replaced package: an upgrade, or a downgrade while one is still possible.
     pub(crate) fn changes_release(&mut self, seat: Seat) {
         if !std::mem::take(&mut self.machines[seat].upgraded) {
             return;
@@ -40,7 +39,7 @@ impl World {
         machine.was_former |= machine.former;
     }
 
-    /// A packet as this machine's program says it, and the version that it is written in.
+    /// The packet as this machine's release sends it, with its protocol version.
     pub(crate) fn spoken<'p>(
         &self,
         from: Seat,
@@ -54,9 +53,8 @@ impl World {
         (Cow::Owned(packet), MINOR_LOWEST)
     }
 
-    /// A packet as this machine's program reads it; none if it does not take it. The first release
-    /// does not ask how far others speak: to it nobody speaks anything newer, and so it writes
-    /// nothing newer itself.
+    /// The packet as this machine's release reads it, or `None` if the release refuses it. The
+    /// first release ignores its peers' highest version, and so never writes anything newer.
     pub(crate) fn heard(&self, seat: Seat, packet: Packet) -> Option<Packet> {
         if !self.machines[seat].former {
             return Some(packet);
@@ -65,7 +63,7 @@ impl World {
         takes.then_some(Packet { minor_highest: MINOR_LOWEST, ..packet })
     }
 
-    /// Nothing newer is in the record before every machine has shown that it understands it.
+    /// Checks that the record needs a newer version only after every machine has run that version.
     pub(crate) fn nothing_newer_comes_too_early(&mut self, seat: Seat, stored: &Stored) {
         let needs = needs(stored);
         let never =
@@ -80,7 +78,7 @@ impl World {
         }
     }
 
-    /// An operator reads why a node does not join, and upgrades it.
+    /// Upgrades the nodes that are too old to join, as an operator would.
     pub(crate) fn upgrades_who_is_too_old(&mut self) {
         let needed = self.machines.iter().map(|m| needs(m.disk.durable())).max();
         if needed.is_none_or(|needed| needed == MINOR_LOWEST) {
@@ -102,8 +100,8 @@ mod tests {
     use crate::trace::Trace;
     use crate::world::World;
 
-    /// Inside it is the present program, which would count itself among those who understand what
-    /// is newer.
+    /// The first release is played by the present code, which would otherwise count itself among
+    /// the nodes that understand newer versions.
     #[test]
     fn the_first_release_writes_nothing_newer_itself() {
         for former in [None, Some(0), Some(1)] {

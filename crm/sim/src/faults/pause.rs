@@ -9,9 +9,10 @@ use crate::world::World;
 pub struct Pause {
     pub since: Micros,
     pub until: Micros,
-    /// Its clock and its watchdog stand still too, as in a paused virtual machine (AS2 excludes it).
+    /// Its clock and its watchdog stand still too, as in a paused virtual machine (AS2 excludes
+    /// it).
     pub clock_too: bool,
-    /// By how much its clock goes on all the same.
+    /// The time by which the clock advances all the same.
     pub ticks: Micros,
 }
 
@@ -29,7 +30,7 @@ impl World {
         self.freezes(seat, until);
     }
 
-    /// The same, and its clock shows only so much of it.
+    /// The same, but the machine's clock advances only by `ticks`.
     pub(crate) fn mostly_pauses(&mut self, seat: Seat, until: Micros, ticks: Micros) {
         self.pauses(seat, until, true);
         if let Some(pause) = &mut self.machines[seat].pause {
@@ -50,7 +51,7 @@ impl World {
         self.ghost.resources_moved = true;
     }
 
-    /// When a happening of a machine that stands still happens instead.
+    /// The time to which an event is postponed, if its machine is paused.
     pub(crate) fn stands_still(&self, what: &Happening) -> Option<Micros> {
         let (seat, by_clock) = match what {
             Happening::Synced { seat, .. }
@@ -65,7 +66,7 @@ impl World {
             _ => return None,
         };
         let pause = self.machines.get(seat)?.pause?;
-        // A watchdog of the hardware runs while the processors do not.
+        // A hardware watchdog keeps running while the processors are paused.
         if by_clock && !pause.clock_too {
             return None;
         }

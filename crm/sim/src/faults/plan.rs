@@ -18,7 +18,7 @@ pub struct Plan {
     pub heals: Micros,
     /// How the cluster begins.
     pub begin: Begin,
-    /// A machine that is lost for good after everything had healed and run.
+    /// A machine that is lost for good after the cluster has recovered from all other faults.
     pub last_blow: Option<Seat>,
     /// The assumption that does not hold, to see what then happens.
     pub breaks: Option<Assumption>,
@@ -31,7 +31,7 @@ pub enum Begin {
     Founded,
     /// One node is founded, the others join it.
     Joined,
-    /// As founded, and the first group is banned from a machine (H24).
+    /// As `Founded`, and the first group has a stale mark on this machine (H24).
     Stale { node: Seat },
     /// The same for every group.
     AllStale { node: Seat },
@@ -42,7 +42,7 @@ pub enum Begin {
 pub enum Profile {
     /// Everything, a few at a time.
     Mixed,
-    /// Cuts, devices that misbehave, fast boots, blows around fencing.
+    /// Cuts, faulty fencing devices, fast boots, and faults in the middle of a fencing.
     Fencing,
     /// Elections one after the other: cuts, crashes, holds, slow disks.
     Elections,

@@ -1,4 +1,4 @@
-//! Named clusters to rehearse. Each is a configuration text, as an admin would write it.
+//! Describes a simulated cluster, and writes its configuration as an admin would.
 
 pub mod revisions;
 #[cfg(test)]
@@ -9,7 +9,7 @@ use crm_core::types::id::NodeId;
 use std::cell::RefCell;
 use std::fmt::Write;
 
-/// A cluster by its name.
+/// A named cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
     pub name: &'static str,
@@ -20,11 +20,12 @@ pub struct Layout {
     pub watchdog: bool,
     pub device: bool,
     pub groups: &'static [Shape],
-    /// The configuration is this file, not one drawn up from the fields here.
+    /// The text of the configuration. Without it, the text is generated from the other fields.
     pub file: Option<&'static str>,
-    /// It has a service with roles that somebody else manages.
+    /// The cluster has a service whose roles are managed outside of crm.
     pub roles: bool,
-    /// The witness is a value in a store. If there is a witness machine too, one revision uses that.
+    /// The witness is a value in a store. If there is a witness machine too, one revision uses
+    /// that.
     pub store: bool,
     /// One machine may be lost for good, and every group still runs within bounds.
     pub survives_one: bool,
@@ -56,8 +57,8 @@ impl Layout {
     }
 
     /// The same configuration, edited: what an operator applies. The first three differ in
-    /// `restarts` and the store, [`LONGER`] in times, [`FEWER`] lacks the last group, [`CHANGED`] has
-    /// another first resource under the same name, [`FEWER_VOTERS`] has fewer voters.
+    /// `restarts` and the store, [`LONGER`] in times, [`FEWER`] lacks the last group, [`CHANGED`]
+    /// has another first resource under the same name, [`FEWER_VOTERS`] has fewer voters.
     #[must_use]
     pub fn text_of_revision(&self, revision: u64) -> String {
         if let Some(file) = self.file {
@@ -123,7 +124,7 @@ impl Layout {
 impl Shape {
     fn write(&self, text: &mut String, nodes: &[&str], revision: u64) {
         let name = self.name;
-        // A lone machine names no absent ones: the configuration would be refused.
+        // The configuration would be refused if `prefer` named a node that the layout lacks.
         let prefer: Vec<&str> =
             self.prefer.iter().copied().filter(|node| nodes.contains(node)).collect();
         let _ = writeln!(text, "  {name}:\n    prefer: [{}]", prefer.join(", "));

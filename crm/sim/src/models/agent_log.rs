@@ -28,9 +28,9 @@ pub struct Instance {
 #[derive(Clone, Debug)]
 pub struct Call {
     pub starts: bool,
-    /// It is a start that the configuration makes fail.
+    /// The call is a start that the configuration makes fail.
     pub fails: bool,
-    /// It is a start that has not completed. The stop after it is not listed.
+    /// The call is a start that has not completed. The stop after it is not listed.
     pub is_incomplete: bool,
     pub instance: Instance,
     /// The nodes with other instances of the resource at that moment.

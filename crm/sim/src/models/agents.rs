@@ -9,7 +9,7 @@ use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, RoleOrder};
 use crm_core::types::id::{GroupId, OpId, ResourceId};
 
-/// True state of a resource, which nobody is told.
+/// The true state of a resource, which no daemon can see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
     Stopped,
@@ -32,7 +32,7 @@ impl State {
         }
     }
 
-    /// Whether data may be touched or an address answered because of this resource.
+    /// Whether the resource may be touching data or answering on an address.
     #[must_use]
     pub fn holds(self) -> bool {
         self != State::Stopped
@@ -52,11 +52,11 @@ pub struct Child {
     pub action: Action,
     /// Set for a managed service. The model of its database decides what the call does.
     pub roles: Option<RoleOrder>,
-    /// What it will say if nobody kills it.
+    /// The result that the call reports unless it is killed.
     outcome: OpOutcome,
-    /// Its configuration cannot work, so it does not succeed unnoticed when it is killed.
+    /// The configuration cannot work, so the call never succeeds, even if it is killed.
     is_misconfigured: bool,
-    /// It fails for a cause outside its resource.
+    /// The call fails because of an external fault.
     has_external_fault: bool,
     pub timed_out: bool,
     pub cancelled: bool,
@@ -79,7 +79,7 @@ pub struct Mood {
 #[derive(Clone, Copy, Debug)]
 pub struct Course {
     pub child: u64,
-    /// When it ends by itself; `None`: it hangs.
+    /// When the call ends by itself, or `None` if it hangs.
     pub ends: Option<Micros>,
     pub times_out: Micros,
 }
@@ -88,12 +88,12 @@ pub struct Course {
 #[derive(Clone, Debug, Default)]
 pub struct Agents {
     states: SortedMap<Key, State>,
-    /// What was started since the boot, or tried to be.
+    /// The resources for which a start was attempted since the boot.
     started: SortedSet<Key>,
     children: SortedMap<u64, Child>,
     next: u64,
     pub mood: Mood,
-    /// Single resources that misbehave; the first that fits a call counts.
+    /// Faults of single resources. The first entry that matches a call applies.
     pub troubles: Vec<(Key, Mood)>,
     /// Shortest and longest time of a call that goes well; otherwise `Agents::brisk`.
     pub pace: Option<fn(&Operation) -> (Micros, Micros)>,
@@ -110,7 +110,7 @@ impl Agents {
         self.states.get(key).copied().unwrap_or(State::Stopped)
     }
 
-    /// Resources that are not stopped.
+    /// The resources that are not stopped.
     pub fn holding(&self) -> impl Iterator<Item = (&Key, State)> {
         self.states.iter().filter(|(_, state)| state.holds()).map(|(key, state)| (key, *state))
     }
@@ -210,7 +210,7 @@ impl Agents {
         }
     }
 
-    /// How long a kill takes to leave no process.
+    /// The time until the last process of a killed call has exited.
     pub fn kill_takes(&self, random: &mut Random) -> Micros {
         let slow = random.below(self.mood.kill_slowness + 1);
         random.spread(200, 100 * MILLI) + slow.min(20 * SECOND)
@@ -229,7 +229,7 @@ impl Agents {
         })
     }
 
-    /// The call will say that it failed, if nobody kills it before.
+    /// Makes the call report a failure, unless it is killed first.
     pub fn mark_failing(&mut self, child: u64) {
         if let Some(child) = self.children.get_mut(&child) {
             child.outcome = OpOutcome::Failed { code: 1 };
@@ -294,8 +294,8 @@ impl Agents {
             };
         }
         let mut result = OpResult::of(outcome);
-        // Model disks have no replicas: whoever answers could serve the data. Read only where a
-        // resource is observed everywhere.
+        // The model's disks have no replicas, so any node that answers could serve the data. The
+        // attribute is read only for a resource that is observed on every node.
         result.attributes.insert("eligible".to_owned(), "yes".to_owned());
         if child.has_external_fault {
             result.attributes.insert("outside".to_owned(), "it waits for another node".to_owned());
@@ -321,7 +321,7 @@ impl Agents {
         }
     }
 
-    /// A resource dies of itself. False if it did not run.
+    /// Kills a resource without a call. Returns false if the resource was not running.
     pub fn dies(&mut self, key: &Key) -> bool {
         if self.state(key) != State::Running || self.children.values().any(|c| &c.key == key) {
             return false;
@@ -331,25 +331,26 @@ impl Agents {
         true
     }
 
-    /// Somebody else than crm starts a resource; one with an open call is left alone.
+    /// Starts a resource behind crm's back, unless the resource has an open call.
     pub fn is_started_by_somebody(&mut self, key: &Key) {
         if !self.children.values().any(|c| &c.key == key) {
             self.states.insert(key.clone(), State::Running);
         }
     }
 
-    /// Whether it may run since the boot: where nobody started it, a look that fails says nothing.
+    /// Whether the resource was started since the boot. If not, it is known to be stopped even when
+    /// its status check fails.
     #[must_use]
     pub fn was_started(&self, key: &Key) -> bool {
         self.started.contains(key)
     }
 
-    /// What was stopped for good: nobody starts it any more.
+    /// Forgets the starts of resources that were stopped for good.
     pub fn forget_starts(&mut self, gone: impl Fn(&Key) -> bool) {
         self.started.retain(|key| !gone(key));
     }
 
-    /// The power is gone: nothing runs, nothing is open.
+    /// Stops all resources and drops all open calls.
     pub fn power_off(&mut self) {
         self.states.clear();
         self.started.clear();

@@ -7,11 +7,11 @@ use crm_core::data::record::Stored;
 use crm_core::types::id::WriteId;
 use std::collections::VecDeque;
 
-/// What survives a power cut, and what is on its way.
+/// The data that survives a power cut, and the writes that are under way.
 #[derive(Clone, Debug)]
 pub struct Disk {
     durable: Stored,
-    /// What was durable before the last few writes: for a disk that lies.
+    /// The durable states before the last few writes, for a disk that lies about its syncs.
     before: VecDeque<Stored>,
     pending: VecDeque<(WriteId, Stored)>,
     /// When the last write in the queue will be synced.
@@ -22,9 +22,9 @@ pub struct Disk {
     pub fails: bool,
     /// Every write fails (fault).
     pub full: bool,
-    /// Nothing ends that needs it (fault).
+    /// No operation that needs the disk ends (fault).
     pub hangs: bool,
-    /// What goes on when it does not hang any more.
+    /// The events that are postponed until the disk stops hanging.
     pub waiting: Vec<Happening>,
 }
 
@@ -71,7 +71,7 @@ impl Disk {
         self.busy_until
     }
 
-    /// A sync is through: everything up to `write` is durable.
+    /// Completes a sync: everything up to `write` is durable.
     pub fn synced(&mut self, write: WriteId) {
         while self.pending.front().is_some_and(|(id, _)| *id <= write) {
             if let Some((_, stored)) = self.pending.pop_front() {
@@ -83,13 +83,13 @@ impl Disk {
         }
     }
 
-    /// What is under way will not survive.
+    /// Makes sure that the writes under way do not survive a crash.
     pub fn loses_what_is_not_synced(&mut self) {
         self.pending.clear();
     }
 
-    /// The power is gone, or the daemon that was writing. A write that was not acknowledged is
-    /// lost, or is there all the same: nobody may rely on either.
+    /// Simulates a power cut, or a crash of the writing daemon. A write that was not acknowledged
+    /// may be lost or may survive, and the daemon must rely on neither.
     pub fn crash(&mut self, random: &mut Random) {
         while let Some((_, stored)) = self.pending.pop_front() {
             if random.chance(700) {
@@ -101,12 +101,12 @@ impl Disk {
         self.busy_until = 0;
     }
 
-    /// What it held before its last writes, oldest first.
+    /// The durable states before the last writes, oldest first.
     pub fn before(&self) -> impl DoubleEndedIterator<Item = &Stored> {
         self.before.iter()
     }
 
-    /// Somebody puts back a copy from so many writes ago (H20; AS1 excludes it).
+    /// Restores the state from `writes` writes ago (H20; AS1 excludes this).
     pub fn goes_back(&mut self, writes: usize) {
         if let Some(older) = self.before.iter().rev().nth(writes.saturating_sub(1)).cloned() {
             self.durable = older;
@@ -115,7 +115,7 @@ impl Disk {
         }
     }
 
-    /// The disk had not written what it said it had (AS1 is broken).
+    /// Loses writes that the disk had reported as synced, which breaks AS1.
     pub fn forgets(&mut self, random: &mut Random) {
         if let Some(older) = self.before.get(random.index(self.before.len().max(1))) {
             self.durable = older.clone();

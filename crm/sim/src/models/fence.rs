@@ -1,5 +1,6 @@
-//! Fencing devices, one for each machine (AS3): a request may be lost, run late, or succeed
-//! unreported. What is reported as off was off after the request was issued.
+//! Fencing devices, one for each machine. A request may be lost, be carried out late, or succeed
+//! without a report. A machine that is reported as off was off at some time after the request
+//! (AS3).
 
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::models::wiring::Wiring;
@@ -43,20 +44,20 @@ pub struct Request {
     pub executed: Option<Micros>,
     pub reported: bool,
     pub cancelled: bool,
-    /// What it reports is not true (AS3 excludes it).
+    /// The device's report is false (AS3 excludes this).
     pub lie: bool,
     pub order: Order,
-    /// It switched off a machine that was on.
+    /// The request switched off a machine that was on.
     pub ended: bool,
-    /// It found its own switch on.
+    /// The request found the device's own switch on.
     pub switched: bool,
 }
 
-/// What the nodes have measured of the devices, and how they act in truth.
+/// The devices' power-off time as the nodes have measured it, and the true time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Measured {
     pub acts: Micros,
-    /// Between so many thousandths of that, and so many.
+    /// The true time is between `least` and `most` thousandths of `acts`.
     pub least: u64,
     pub most: u64,
 }
@@ -75,14 +76,15 @@ pub struct Devices {
     pub moods: SortedMap<Seat, Device>,
     pub requests: SortedMap<u64, Request>,
     pub measured: Option<Measured>,
-    /// A `command` without `check` tells nothing of the power, as in the daemon. Otherwise every device does.
+    /// If set, a `command` device without `check` cannot report the power state, as in the daemon.
+    /// Otherwise every device can.
     pub need_checks: bool,
     pub wiring: Wiring,
     next: u64,
 }
 
 impl Devices {
-    /// Takes a request; returns its number and its fate.
+    /// Accepts a request. Returns its number, and when and how it is carried out and answered.
     #[allow(clippy::too_many_arguments)]
     pub fn take(
         &mut self,
@@ -149,7 +151,8 @@ impl Devices {
         (self.next, course)
     }
 
-    /// It is asked for the power, and draws no luck for that. Whether it is off shows when it answers.
+    /// Accepts a query of the power state, without drawing a random number. The state is read when
+    /// the device answers.
     #[allow(clippy::too_many_arguments)]
     fn looks(
         &mut self,
@@ -188,7 +191,7 @@ impl Devices {
         (self.next, Course { executes: None, reports, off: answers })
     }
 
-    /// The requester no longer wants it; often it is too late for that.
+    /// Cancels a request. The device often carries it out all the same.
     pub fn cancel(&mut self, random: &mut Random, by: Seat, run: u32, id: FenceId) {
         for request in self.requests.values_mut() {
             if request.by == by && request.run == run && request.id == id {
@@ -197,7 +200,7 @@ impl Devices {
         }
     }
 
-    /// Whether a device still has something to do or to say.
+    /// Whether a device still has a request to carry out or to answer.
     #[must_use]
     pub fn are_busy(&self) -> bool {
         self.requests.values().any(|request| {
@@ -206,7 +209,7 @@ impl Devices {
         })
     }
 
-    /// Forgets what can have no effect any more.
+    /// Forgets the requests that can have no further effect.
     pub fn forget_old(&mut self, now: Micros) {
         self.requests.retain(|_, request| now.saturating_sub(request.issued) < 300 * SECOND);
     }

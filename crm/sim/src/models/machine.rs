@@ -1,4 +1,4 @@
-//! One machine: power, clock, disk, resources, and a daemon that may or may not live on it.
+//! One machine: its power, clock, disk and resources, and the daemon if one runs.
 
 use crate::clock::{Clock, Micros};
 use crate::faults::pause::Pause;
@@ -11,22 +11,22 @@ use crm_core::types::id::{Incarnation, NodeId};
 use crm_core::{Input, Node};
 use std::collections::VecDeque;
 
-/// What stands between a machine's plug and its daemon.
+/// The state of a machine, from its power supply to its daemon.
 #[derive(Clone)]
 pub struct Machine {
     pub id: NodeId,
     pub powered: bool,
-    /// Counts boots: what belongs to an earlier one is void.
+    /// The number of this boot. Events of an earlier boot are ignored.
     pub boot: u32,
     pub clock: Clock,
     pub disk: Disk,
     pub agents: Agents,
     pub daemon: Option<Daemon>,
-    /// Counts daemons: what belongs to an earlier one is void.
+    /// The number of this daemon instance. Events of an earlier instance are ignored.
     pub run: u32,
-    /// While set, the daemon gets nothing; its clock goes on.
+    /// While this is set, the daemon receives no input, and its clock keeps running.
     pub frozen_until: Option<Micros>,
-    /// It has just thawed, and what it says now was decided before it froze.
+    /// The daemon has just thawed, and its present outputs were decided before the freeze.
     pub says_the_rest: bool,
     pub backlog: VecDeque<Mail>,
     /// The whole machine stands still.
@@ -35,16 +35,17 @@ pub struct Machine {
     pub watchdog: Option<Micros>,
     /// Comes back at once after a power cut (fault).
     pub boots_fast: bool,
-    /// Never comes back (the plan's last blow).
+    /// The machine never returns (`Plan::last_blow`).
     pub lost: bool,
-    /// It runs the first release (`crate::faults::old_release`).
+    /// The machine runs the first release (see `old_release.rs`).
     pub former: bool,
     /// The next daemon is of another release.
     pub upgraded: bool,
-    /// It did so once, or it ran the present program once.
+    /// The machine has run the first release at some time.
     pub was_former: bool,
+    /// The machine has run the present release at some time.
     pub was_newer: bool,
-    /// What the others have shown to speak, as a daemon keeps it for its next run.
+    /// The peers' protocol versions, which a daemon stores for its next instance.
     pub versions: SortedMap<NodeId, u8>,
     /// A daemon ran since it booted.
     pub daemon_ran: bool,
@@ -58,15 +59,15 @@ pub struct Daemon {
     pub node: Node,
     pub incarnation: Incarnation,
     pub envelope: Envelope,
-    /// When the next wake is already in the queue.
+    /// The time of the wake-up that is already queued.
     pub wakes_at: Option<Micros>,
-    /// A write failed: it must answer nothing more (AS1).
+    /// A write has failed, so the daemon must send nothing more (AS1).
     pub write_failed: bool,
-    /// Told to end.
+    /// The daemon was asked to exit.
     pub ending: bool,
-    /// It opened the watchdog.
+    /// The daemon has opened the watchdog.
     pub watchdog_open: bool,
-    /// Inputs that its own duties caused, given after them.
+    /// Inputs that the daemon's own outputs caused. They are delivered after those outputs.
     pub later: VecDeque<Input>,
     pub(crate) probes: crate::models::needs::Probes,
 }
@@ -107,7 +108,7 @@ impl Machine {
         }
     }
 
-    /// Whether this machine has a daemon of this run that can be given something.
+    /// Whether this daemon instance still runs, and can take an input.
     #[must_use]
     pub fn runs(&self, run: u32) -> bool {
         self.run == run && self.daemon.is_some()

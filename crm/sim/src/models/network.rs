@@ -50,7 +50,7 @@ pub struct Path {
     pub link: Option<u8>,
 }
 
-/// Messages that a network may lose while others pass: long ones, say, or the first of many.
+/// A sort of message that a network may lose while others pass, for example because of its length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sort {
     Heartbeat,
@@ -69,7 +69,7 @@ impl Sort {
     }
 }
 
-/// What became of a datagram.
+/// Counts what happened to the datagrams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     pub sent: u64,
@@ -89,7 +89,7 @@ pub struct Network {
     weathers: SortedMap<usize, Weather>,
     weather: Weather,
     cuts: SortedMap<usize, Vec<Path>>,
-    /// What is lost on which way, by fault.
+    /// The sort of message that each fault drops, with the sender and the receiver.
     losses: SortedMap<usize, (Seat, Seat, Sort)>,
     holds: SortedMap<(Seat, Seat), Vec<Datagram>>,
     /// What an attacker recorded: heartbeats are many, so other packets have a ring of their own.
@@ -113,12 +113,12 @@ impl Network {
         }
     }
 
-    /// Goes on with other luck.
+    /// Replaces the random stream.
     pub(crate) fn draws_anew(&mut self, random: Random) {
         self.random = random;
     }
 
-    /// Sends a datagram; returns when it arrives, as often as it does.
+    /// Sends a datagram. Returns the arrival time of each copy that is delivered.
     pub fn send(
         &mut self,
         now: Micros,
@@ -202,7 +202,7 @@ impl Network {
         all_pass && self.weathers.is_empty()
     }
 
-    /// Whether a cut or a storm of this fault goes on.
+    /// Whether a cut or a storm of this fault is still active.
     #[must_use]
     pub fn is_troubled_by(&self, fault: usize) -> bool {
         self.cuts.contains_key(&fault) || self.weathers.contains_key(&fault)
@@ -218,12 +218,12 @@ impl Network {
         self.cuts.insert(fault, paths);
     }
 
-    /// Messages of this sort are lost on this way.
+    /// Drops the messages of this sort in this direction.
     pub fn lose(&mut self, fault: usize, from: Seat, to: Seat, sort: Sort) {
         self.losses.insert(fault, (from, to, sort));
     }
 
-    /// Whether this message is lost on its way.
+    /// Whether a fault drops this message.
     pub fn loses(&mut self, from: Seat, to: Seat, message: &Message) -> bool {
         let lost = self
             .losses

@@ -11,7 +11,7 @@ use crm_core::model::Group;
 
 const PRIMARY: &str = "primary";
 const STANDBY: &str = "standby";
-/// Between two looks of the one who manages the roles.
+/// The time between two checks by the external manager of the roles.
 const TURN: Micros = 500 * MILLI;
 /// How long a primary is down before another one is promoted.
 const PROMOTES_AFTER: Micros = 2 * SECOND;
@@ -23,7 +23,7 @@ pub struct Roles {
     down_since: Option<Micros>,
     /// A former primary that came back and does not know that there is another one.
     stale: Option<Seat>,
-    /// What each run of a daemon was told last, by seat.
+    /// The role that was last reported to each daemon instance, by seat.
     told: SortedMap<Seat, (u32, Option<&'static str>)>,
 }
 
@@ -41,8 +41,7 @@ impl Roles {
 }
 
 impl World {
-    /// Promotes another one for a primary that is gone, now and then switches over, and tells the
-    /// daemons.
+    /// Replaces a dead primary, sometimes switches over, and reports the roles to the daemons.
     pub(crate) fn roles_turn(&mut self) {
         self.queue.push(self.now + TURN, Happening::RolesTurn);
         let nodes = self.plan.layout.nodes.len();
@@ -50,11 +49,11 @@ impl World {
         let alive = self.roles.primary.is_some_and(|seat| powered.contains(&seat));
         let down = if alive { None } else { Some(self.roles.down_since.unwrap_or(self.now)) };
         self.roles.down_since = down;
-        // The rehearsal of a configuration has its own faults and no others.
+        // `crm verify` injects its own faults, and no others.
         let troubled = !self.healed && self.plan.layout.file.is_none();
         let switches = alive && troubled && self.random.power.below(40) == 0;
         if self.roles.stale.is_some() && (!troubled || self.random.power.below(40) == 0) {
-            // Somebody has made a standby of it.
+            // The former primary has been made a standby.
             self.roles.stale = None;
         }
         let promotes = down.is_some_and(|since| self.now >= since + PROMOTES_AFTER);
@@ -75,7 +74,7 @@ impl World {
             if machine.daemon.is_none() || machine.frozen_until.is_some() {
                 continue;
             }
-            // Now and then its looks get no answer.
+            // The daemon's probes of the role sometimes get no answer.
             let lost = troubled && self.random.power.below(30) == 0;
             let role = (!lost).then(|| self.roles.claimed(seat));
             if self.roles.told.insert(seat, (run, role)) != Some((run, role)) {
@@ -96,7 +95,7 @@ impl World {
         role.filter(|_| *run == self.machines[seat].run)
     }
 
-    /// Whether a group that follows a role may be on this machine, by the truth.
+    /// Whether the true roles allow a group that follows a role on this machine.
     #[must_use]
     pub(crate) fn role_fits(&self, group: &Group, seat: Seat) -> bool {
         let Some(follow) = &group.follow else { return true };

@@ -1,4 +1,4 @@
-//! Operators: give commands to any daemon, remember what they were promised (I5).
+//! The operators: they give commands to any daemon, and remember what was acknowledged (I5).
 
 use crate::faults::Wish;
 use crate::promises::ground_truth::Lost;
@@ -50,8 +50,8 @@ impl World {
         self.operator.earlier = self.operator.next;
     }
 
-    /// Whether a daemon still holds a command from before the healing: it may come true after those
-    /// that tidy up.
+    /// Whether a daemon still holds a command from before the healing. Such a command may take
+    /// effect after the commands that tidy up.
     pub(crate) fn an_earlier_command_waits(&self) -> bool {
         let mut open = self.operator.open.iter();
         open.any(|(request, open)| {
@@ -78,9 +78,9 @@ impl World {
         }
     }
 
-    /// H23: a word given where nobody votes. Whoever votes goes on alone when it is back behind a
-    /// cut link: histories part, which is what it costs. These operators accept no loss; directed
-    /// plans show what comes of it.
+    /// Whether the wish is a `crm confirm-dead` on a node that does not vote (H23). The voter
+    /// continues alone if it returns behind a cut link, and the histories diverge. Random operators
+    /// accept no loss, so only directed plans cover that case.
     fn gives_up_what_the_other_decides(&self, seat: Seat, wish: &Wish) -> bool {
         let machine = &self.machines[seat];
         let record = &machine.disk.durable().record;
@@ -92,8 +92,8 @@ impl World {
     pub fn wish(&mut self, seat: Seat, wish: Wish) -> Option<RequestId> {
         self.machines[seat].daemon.as_ref()?;
         if let Wish::ConfirmDead { node } = wish {
-            // H23: the confirmation may cost what only the dead one knew; this operator accepts no
-            // loss.
+            // A confirmation may lose changes that only the dead node has, and this operator
+            // accepts no loss (H23).
             let stamp = |seat: Seat| self.machines[seat].disk.durable().stamp();
             if self.machines[node].powered || stamp(node) > stamp(seat) {
                 return None;
@@ -105,12 +105,12 @@ impl World {
                 return None;
             }
             let stored = self.machines[seat].disk.durable();
-            // The confirmation lets its side go on in an epoch far from all others.
+            // The confirmed side continues in an epoch far above all others.
             let until = Epoch(stored.epoch.0 + FAR_EPOCHS);
             self.ghost.lost =
                 Some(Lost { node, met: false, apart: false, after: stored.stamp(), until });
             self.ghost.confirmed.insert(node);
-            // What only the other one knew is promised no more.
+            // The changes that only the other node has are no longer promised.
             self.ghost.promises.clear();
         }
 
@@ -145,8 +145,8 @@ impl World {
         Some(request)
     }
 
-    /// What the handler of a resource tells the daemon, rather than an operator (H24): nobody is
-    /// promised anything.
+    /// Submits a command from a resource's handler (H24). Unlike an operator's command, it creates
+    /// no promise.
     pub fn handler_says(&mut self, seat: Seat, command: Command) -> Option<RequestId> {
         self.machines[seat].daemon.as_ref()?;
         let request = self.operator.next_request();
@@ -230,7 +230,7 @@ impl World {
                 Outcome::Refused { .. } | Outcome::NoQuorum { .. } => {
                     promise.open.remove(&request);
                 }
-                // It may come true at any time.
+                // The command may take effect at any time.
                 Outcome::Unknown { .. } => {}
             }
         }
@@ -257,5 +257,6 @@ fn promise(command: &Command) -> Option<(String, bool)> {
 
 /// Answers that operators remember.
 const ANSWERS_MAX: usize = 64;
-/// Further than elections come, nearer than where an operator's confirmation leads.
+/// A distance that elections never cover, and that the jump after an operator's confirmation
+/// exceeds.
 pub const FAR_EPOCHS: u64 = 5_000;

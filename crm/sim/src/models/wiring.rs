@@ -25,8 +25,8 @@ const BETWEEN_CHECKS: Micros = 7 * SECOND;
 pub struct Wiring {
     /// Machines whose first device is connected to an unused outlet, which is off.
     pub miswired: SortedSet<Seat>,
-    /// Outlets that are off, with the machine's boot at that time: whoever boots a machine switches
-    /// its outlets on.
+    /// The outlets that are off, each with the machine's boot number at that time. Booting a
+    /// machine switches its outlets on.
     outlets_off: SortedMap<(Seat, String), u32>,
     /// Devices that have reported "off" while their machine was running.
     misleading: SortedSet<(Seat, Digest)>,
@@ -97,7 +97,7 @@ impl World {
         let boot = self.machines[target].boot;
         self.devices.wiring.outlets_off.insert((target, supply.to_owned()), boot);
         let was_last = self.has_no_supply(target);
-        // The BMC dies with the orders that it has not carried out.
+        // The BMC loses power, and drops the requests that it has not carried out.
         for request in
             self.devices.requests.values_mut().filter(|it| was_last && it.target == target)
         {

@@ -27,11 +27,11 @@ pub const BACKUPS_MAX: usize = 8;
 pub struct Trouble {
     /// The request is never carried out, and not answered.
     pub lost: u64,
-    /// It is rejected with an error.
+    /// The request is rejected with an error.
     pub rejected: u64,
-    /// It is carried out, and the answer is lost or replaced by an error.
+    /// The request is carried out, and the answer is lost or replaced by an error.
     pub unanswered: u64,
-    /// It is carried out twice, or answered twice.
+    /// The request is carried out twice, or answered twice.
     pub twice: u64,
     /// The request or its answer is delayed by up to `delay`.
     pub late: u64,
@@ -105,7 +105,7 @@ impl Store {
         self.replace(None);
     }
 
-    /// Puts back the value from so many writes ago, or the oldest one.
+    /// Restores the value from `writes` writes ago, or the oldest one.
     pub fn restore(&mut self, writes: usize) {
         if let Some(backup) = self.backups.iter().take(writes).next_back() {
             self.value = Some(backup.clone());
@@ -260,8 +260,8 @@ impl World {
     }
 
     /// A restore that makes the witness forget what a node does not know yet is outside the
-    /// assumptions, like a restored disk (AS1). So it happens only while every node has a record of the
-    /// value's epoch that is at least as new as the value's.
+    /// assumptions, like a restored disk (AS1). So it happens only while every node has a record of
+    /// the value's epoch that is at least as new as the value's.
     pub(crate) fn restore_store(&mut self, writes: usize) {
         let nodes = self.machines.iter().take(self.plan.layout.nodes.len());
         let mut stamps = nodes.map(|machine| machine.disk.durable().stamp());

@@ -28,7 +28,8 @@ impl Coverage {
         self.0.entry(check).or_default()
     }
 
-    /// States that the checks apply to this run. That must not depend on what they look at.
+    /// Declares that the checks apply to this run. The caller must not decide that from the state
+    /// that the checks examine.
     pub fn expect(&mut self, checks: &[&'static str]) {
         checks.iter().for_each(|check| self.of(check).runs = 1);
     }

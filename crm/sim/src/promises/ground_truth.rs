@@ -13,13 +13,14 @@ use std::sync::Arc;
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Name of the invariant: a function of [`crate::promises::invariants`] or [`crate::promises::liveness`].
+    /// Name of the invariant: a function of [`crate::promises::invariants`] or
+    /// [`crate::promises::liveness`].
     pub invariant: &'static str,
     pub detail: String,
     pub at: Micros,
 }
 
-/// One record that somebody wrote.
+/// A record that some node has written.
 #[derive(Clone, Debug)]
 pub struct SeenRecord {
     pub record: Arc<Record>,
@@ -28,7 +29,8 @@ pub struct SeenRecord {
     pub durable: SortedSet<Seat>,
 }
 
-/// What a daemon has learnt of one resource from its own calls; truth may have moved on.
+/// What a daemon has learnt about a resource from its own calls. The true state may have changed
+/// since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Belief {
     Unknown,
@@ -41,29 +43,29 @@ pub enum Belief {
 /// The true state of one machine's copy of replicated data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CopyState {
-    /// It holds every acknowledged write.
+    /// The copy has every acknowledged write.
     pub is_complete: bool,
     /// The clients' writes go to this copy.
     pub is_written: bool,
-    /// It receives data from the copy that is written.
+    /// The copy receives data from the copy that is written.
     pub is_receiving: bool,
-    /// It has caught up, and writes wait for it if the replication is synchronous.
+    /// The copy has caught up, and synchronous writes wait for it.
     pub is_in_sync: bool,
-    /// It still has much to receive before a new write reaches it.
+    /// The copy has much to receive before a new write reaches it.
     pub is_lagging: bool,
 }
 
 /// A resource on one machine.
 pub type LocalResource = (Seat, GroupId, ResourceId);
 
-/// Everything observed.
+/// All that the simulator has observed of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Ghost {
     pub records: SortedMap<Stamp, SeenRecord>,
     /// Stamps that a coordinator claimed to be committed, and which it was.
     pub committed: SortedMap<Stamp, u64>,
     pub coordinators: SortedMap<Epoch, (Seat, Incarnation)>,
-    /// Highest epoch that each machine told anybody.
+    /// The highest epoch that each machine has sent.
     pub epochs: SortedMap<Seat, Epoch>,
     /// Votes given, by voter, its store and epoch.
     pub votes: SortedMap<(Seat, StoreId, Epoch), NodeId>,
@@ -72,45 +74,47 @@ pub struct Ghost {
     /// Packets that reached a daemon, by seat and run: sender's incarnation and number. Kept only
     /// where an attacker replays some.
     pub delivered: SortedMap<(Seat, u32), SortedSet<(Incarnation, u64)>>,
-    /// When a packet last reached a machine from another one, which knew of its present run.
+    /// When a machine last received a packet from another machine that knew its current daemon
+    /// instance.
     pub heard: SortedMap<(Seat, Seat), Micros>,
     pub(crate) definitions: Arc<Definitions>,
     pub beliefs: SortedMap<LocalResource, Belief>,
     /// The resources on top of which each one was started, until a call finds it stopped.
     pub started_on: SortedMap<LocalResource, Vec<LocalResource>>,
-    /// Starts of each group, by time: for ping-pong.
+    /// The times at which each group was started, to detect a ping-pong.
     pub starts: SortedMap<GroupId, Vec<Micros>>,
-    /// What operators were promised: a key such as `standby beta`, and what may be true of it.
+    /// The intents that operators were promised, by a key such as `standby beta`.
     pub promises: SortedMap<String, Promise>,
     /// The daemon instances of clones, each with the seat and the boot of its original.
     pub clones: SortedMap<Incarnation, (Seat, u32)>,
-    /// Machines that were off when an operator said so.
+    /// The machines that were off when an operator confirmed them as dead.
     pub confirmed: SortedSet<Seat>,
     /// Copies of a group's data that lack what its owner wrote alone (H24); only directed plans
     /// know of any.
     pub lacking: SortedMap<GroupId, SortedSet<Seat>>,
-    /// What an operator gave up knowingly (H23).
+    /// The records that an operator has knowingly given up (H23).
     pub lost: Option<Lost>,
     /// The invariants that a directed plan has given up by a false confirmation.
     pub excused: &'static [&'static str],
-    /// Whether something changed that I1 looks at.
+    /// Whether a resource has changed its state, so that I1 must be checked again.
     pub resources_moved: bool,
     pub violation: Option<Violation>,
 }
 
-/// Committed records that an operator gave up by calling the node dead that knew them: histories
-/// have parted (H35).
+/// Committed records that an operator gave up by confirming as dead the node that had them. The
+/// histories have diverged (H35).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lost {
-    /// The node that the operator called dead.
+    /// The node that the operator confirmed as dead.
     pub node: Seat,
-    /// Its present run was told of a record of the side that went on.
+    /// The node's current daemon instance has learnt of a record of the side that continued.
     pub met: bool,
-    /// It went on by its own history, unaware, as the documents say of it: two histories go on.
+    /// The node has continued its own history, unaware of the other side. The manual allows that,
+    /// and two histories then exist.
     pub apart: bool,
     /// The newest record that the other side knew then.
     pub after: Stamp,
-    /// Epochs from here on are of the side that went on after the confirmation.
+    /// This epoch and later ones belong to the side that continued after the confirmation.
     pub until: Epoch,
 }
 
@@ -127,7 +131,7 @@ impl Lost {
 pub struct Promise {
     /// Values and stamp of the last acknowledged command, or commands, if one record took several.
     pub acknowledged: Option<(SortedSet<bool>, Stamp)>,
-    /// Values of commands whose outcome is not known, which may come true at any time.
+    /// The values of commands with an unknown outcome, which may take effect at any time.
     pub open: SortedMap<RequestId, bool>,
 }
 

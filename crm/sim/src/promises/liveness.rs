@@ -1,4 +1,5 @@
-//! After healing: everything that can run runs, within bounds, and then nothing moves (I4).
+//! Checks that every group that can run does so within a time limit after the faults are repaired,
+//! and that nothing moves afterwards (I4).
 
 use crate::clock::{Micros, SECOND};
 use crate::faults::Wish;
@@ -14,14 +15,14 @@ use crm_core::data::status::Reason;
 use crm_core::model::Group;
 use crm_core::types::id::{GroupId, NodeId, RequestId};
 
-/// How far the end of a run is.
+/// The progress of the checks at the end of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Phases {
     stage: Stage,
     deadline: Micros,
     since: Micros,
     wishes: Vec<(Wish, Option<RequestId>, bool)>,
-    /// Commands from before the healing were still open when the wishes were told.
+    /// Commands from before the healing were still open when the operator tidied up.
     overtaken: bool,
     /// The operator has not run `crm clear` yet, and waits for the retries.
     is_unaided: bool,
@@ -86,7 +87,8 @@ impl World {
         self.queue.push(self.now + SECOND, Happening::Phase);
     }
 
-    /// The operator asks for what a healed cluster should do, until it is answered.
+    /// Gives the commands that let a healed cluster run everything, and repeats them until they are
+    /// answered.
     pub(crate) fn tidies_up(&mut self) {
         if self.phases.stage != Stage::Converging {
             return;
@@ -94,7 +96,7 @@ impl World {
         if self.gives_up_lost_witness() {
             return self.queue.push(self.now + 5 * SECOND, Happening::TidiesUp);
         }
-        // Every daemon runs: one that ended on purpose is started by the operator.
+        // The operator starts each daemon that has exited on purpose.
         for seat in 0..self.machines.len() {
             self.boot(seat);
             if self.machines[seat].daemon.is_none() {
@@ -165,7 +167,7 @@ impl World {
         self.phases.is_unaided
     }
 
-    /// Looks every second how far things are.
+    /// Checks the progress of the recovery, once a second.
     pub(crate) fn phase(&mut self) {
         match self.phases.stage {
             Stage::Faults => return,
@@ -264,7 +266,7 @@ impl World {
         self.queue.push(self.now + SECOND, Happening::Phase);
     }
 
-    /// Ends the run if the plan has no last blow.
+    /// Takes one more machine down for good, or ends the run if the plan names none.
     fn strikes_last_blow(&mut self) -> bool {
         let Some(seat) = self.plan.last_blow else {
             self.phases.done = true;
@@ -299,13 +301,13 @@ impl World {
         calls.any(|call| call.action != Action::Status)
     }
 
-    /// What could not be stopped may still run. A watchdog is about to end it, or it is looked at
-    /// again by a word.
+    /// Whether a stop has failed, so that the resource may still run. A watchdog is about to reset
+    /// the machine, or an operator's command has the resource checked again.
     fn a_stop_failed(&self) -> bool {
         self.machines.iter().any(|machine| {
             machine.daemon.as_ref().is_some_and(|daemon| {
                 let status = daemon.node.status(machine.clock.read(self.now));
-                // Of others it may know what was long ago.
+                // The daemon's knowledge of other nodes may be outdated.
                 let mut services =
                     status.everywhere.iter().filter_map(|service| service.nodes.get(&machine.id));
                 services.any(|report| report.phase == Some(GroupPhase::StopFailed))
@@ -368,7 +370,7 @@ impl World {
         })
     }
 
-    /// Where everything stands, in one line for each node.
+    /// Describes the state of the cluster, in one line for each node.
     #[must_use]
     pub fn scene(&self, group: &GroupId) -> String {
         let mut lines = Vec::new();
@@ -402,7 +404,7 @@ impl World {
 
 /// From the last fault until every group runs and every node votes.
 pub const HEAL_MAX: Micros = 180 * SECOND;
-/// A group that just came up may still be looked at.
+/// A group that has just started may still be under a status check.
 const SETTLE: Micros = 10 * SECOND;
 /// How long nothing may move after that.
 const QUIET: Micros = 20 * SECOND;

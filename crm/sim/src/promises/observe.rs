@@ -16,11 +16,11 @@ use crm_core::data::record::Stored;
 use crm_core::types::id::{Epoch, NodeId, Stamp, StoreId};
 use std::sync::Arc;
 
-/// A node says something.
+/// Observes a packet that a node sends.
 pub(crate) fn packet(world: &mut World, seat: Seat, packet: &Packet) {
     match &packet.message {
         Message::Heartbeat(beat) => {
-            // Before its store is proved a node says nothing of it: epoch 0.
+            // A node sends epoch 0 until its store is proved.
             if beat.epoch != Epoch(0) {
                 epochs_never_go_back(world, seat, beat.epoch);
             }
@@ -46,7 +46,7 @@ pub(crate) fn packet(world: &mut World, seat: Seat, packet: &Packet) {
     }
 }
 
-/// AS1, R2, R9, H21: what is said was on the disk before.
+/// Checks that the disk had a packet's claims before the packet was sent (AS1, R2, R9, H21).
 fn on_disk(world: &mut World, seat: Seat, epoch: Epoch, stamp: Option<Stamp>, what: &str) {
     world.judges("what_is_said_is_on_the_disk", None);
     let machine = &world.machines[seat];
@@ -68,8 +68,8 @@ fn on_disk(world: &mut World, seat: Seat, epoch: Epoch, stamp: Option<Stamp>, wh
     }
 }
 
-/// R2. A machine that came back with an empty disk is another voter (R18, H22): no vote of its new
-/// store counts where the old one is listed.
+/// Checks that a voter votes once per epoch (R2). A machine with an emptied disk is another voter:
+/// the votes of its new store do not count where the old store is listed (R18, H22).
 fn one_vote_per_epoch(world: &mut World, seat: Seat, store: StoreId, epoch: Epoch, to: &NodeId) {
     world.judges("one_vote_per_epoch", None);
     let voted = world.ghost.votes.entry((seat, store, epoch)).or_insert_with(|| to.clone());
@@ -80,7 +80,7 @@ fn one_vote_per_epoch(world: &mut World, seat: Seat, store: StoreId, epoch: Epoc
     }
 }
 
-/// Somebody takes a stamp for committed.
+/// Observes that a node treats a stamp as committed.
 pub(crate) fn commit(world: &mut World, seat: Seat, stamp: Stamp, claim: &str) {
     if world.ghost.committed.contains_key(&stamp) || stamp == Stamp::default() {
         return;
@@ -117,8 +117,8 @@ pub(crate) fn commit(world: &mut World, seat: Seat, stamp: Stamp, claim: &str) {
     what_was_dropped_is_not_started(world);
 }
 
-/// AS6: only crm starts what it manages. What it stopped before the configuration dropped it does
-/// not run when it is configured again, whatever a failed look says then.
+/// Only crm starts the resources that it manages (AS6). A resource that was stopped and removed
+/// from the configuration is still stopped when it is added again, even if its status check fails.
 fn what_was_dropped_is_not_started(world: &mut World) {
     let definitions = world.ghost.definitions.clone();
     let Some((_, record)) = world.newest_committed() else { return };
@@ -169,7 +169,7 @@ pub(crate) fn write(world: &mut World, seat: Seat, stored: &Stored) {
     }
 }
 
-/// A write is through.
+/// Observes that a write has been synced.
 pub(crate) fn durable(world: &mut World, seat: Seat) {
     let stored = world.machines[seat].disk.durable();
     let stamp = stored.stamp();
@@ -188,7 +188,8 @@ pub(crate) fn arrival(world: &mut World, seat: Seat, input: &Input) {
     }
 }
 
-/// Whether this daemon must refuse the packet: it had it before, or it is for an earlier daemon.
+/// Whether this daemon must refuse the packet, as a duplicate or as one for an earlier daemon
+/// instance.
 pub(crate) fn came_before(world: &World, seat: Seat, input: &Input) -> bool {
     let Input::Packet { incarnation, packet, .. } = input else { return false };
     let machine = &world.machines[seat];

@@ -12,7 +12,8 @@ struct Kind {
     stop: (Micros, Micros),
 }
 
-/// The first match counts. The times are generous enough for a journal replay or a database's crash recovery.
+/// The first match counts. The times are generous enough for a journal replay or a database's crash
+/// recovery.
 const KINDS: &[Kind] = &[
     Kind {
         names: &["vip", "ipaddr", "ipaddr2", "ipsrcaddr", "sendarp"],
@@ -98,7 +99,8 @@ pub fn assumed() -> String {
     format!("starts take {}, never more than 4/5 of their timeout", kinds.join(", "))
 }
 
-/// Whether the kernel or systemd reports this resource's death at once. Otherwise the next `status` detects it.
+/// Whether the kernel or systemd reports this resource's death at once. Otherwise the next `status`
+/// detects it.
 #[must_use]
 pub(crate) fn is_event_driven(resource: &Resource) -> bool {
     matches!(resource.agent.class, AgentClass::Own | AgentClass::Systemd)

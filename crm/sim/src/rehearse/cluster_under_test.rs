@@ -65,7 +65,8 @@ impl Subject {
         })
     }
 
-    /// The same with the time that the real nodes report, rounded up to the millisecond that a token holds.
+    /// The same with the time that the real nodes report, rounded up to the millisecond that a
+    /// token holds.
     #[must_use]
     pub fn with_devices_act(self, act: Option<Span>) -> Subject {
         let act = act.filter(|_| self.layout.device);
@@ -118,7 +119,8 @@ pub(super) fn span(time: Micros) -> String {
     }
 }
 
-/// Leaks its strings, because a `Layout` is `'static`. A process verifies only a few configurations.
+/// Leaks its strings, because a `Layout` is `'static`. A process verifies only a few
+/// configurations.
 fn layout(text: &str, cluster: &Cluster) -> Layout {
     fn kept(text: &str) -> &'static str {
         Box::leak(text.to_owned().into_boxed_str())
@@ -153,7 +155,8 @@ fn digest(text: &str) -> u32 {
     text.bytes().fold(0x811c_9dc5, fnv) & 0x00ff_ffff
 }
 
-/// Margin beyond the longest failover and `initdead`, for a fenced machine to boot and for leases to expire.
+/// Margin beyond the longest failover and `initdead`, for a fenced machine to boot and for leases
+/// to expire.
 const QUIET_MORE: Micros = 15 * SECOND;
 /// The assumed power-off time of a device that was not measured.
 const UNMEASURED: (Micros, Micros) = (200 * MILLI, 2 * SECOND);

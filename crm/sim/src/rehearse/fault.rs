@@ -12,7 +12,7 @@ pub enum Fault {
     Dies {
         node: Seat,
     },
-    /// It loses its power, and so does its only fencing device.
+    /// The node loses power, and so does its only fencing device.
     Unplugged {
         node: Seat,
     },
@@ -42,7 +42,7 @@ pub enum Fault {
     DiskSlow {
         node: Seat,
     },
-    /// It neither writes nor fails.
+    /// The node's disk neither completes a write nor reports an error.
     DiskHangs {
         node: Seat,
     },
@@ -83,7 +83,7 @@ pub enum Fault {
         group: GroupId,
         resource: ResourceId,
     },
-    /// It dies, and does not start again on that node.
+    /// The resource dies, and does not start again on that node.
     StartFails {
         group: GroupId,
         resource: ResourceId,
@@ -92,7 +92,7 @@ pub enum Fault {
         group: GroupId,
         resource: ResourceId,
     },
-    /// It dies, and starts nowhere.
+    /// The resource dies, and starts on no node.
     StartsNowhere {
         group: GroupId,
         resource: ResourceId,
@@ -106,7 +106,7 @@ pub enum Fault {
         group: GroupId,
         resource: ResourceId,
     },
-    /// It keeps running, and fails its check until it is started again.
+    /// The resource keeps running, and fails its check until it is started again.
     ResourceHangs {
         group: GroupId,
         resource: ResourceId,
@@ -125,12 +125,12 @@ pub enum Fault {
         service: usize,
         node: Seat,
     },
-    /// It dies, and does not start again on that node.
+    /// The service dies, and does not start again on that node.
     ServiceStaysDown {
         service: usize,
         node: Seat,
     },
-    /// It fails its readiness checks, and would fail to start any group.
+    /// The node fails its readiness checks, and would fail to start any group.
     Unready {
         node: Seat,
     },

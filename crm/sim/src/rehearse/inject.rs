@@ -16,7 +16,8 @@ use crate::world::World;
 use crm_core::data::operation::Action;
 use crm_core::types::id::{GroupId, ResourceId};
 
-/// Injects a fault now. `number` identifies it for [`lift`]; `random` picks the duration of a fault that ends by itself.
+/// Injects a fault now. `number` identifies it for [`lift`]; `random` picks the duration of a fault
+/// that ends by itself.
 pub(super) fn strike(
     world: &mut World,
     subject: &Subject,
@@ -199,7 +200,8 @@ fn trouble(world: &mut World, seats: &[Seat], group: &GroupId, resource: &Resour
     }
 }
 
-/// Kills a resource where it runs. The kernel reports some deaths at once; the next status check finds the others.
+/// Kills a resource where it runs. The kernel reports some deaths at once; the next status check
+/// finds the others.
 fn dies(world: &mut World, group: &GroupId, resource: &ResourceId, random: &mut Random) {
     let key: Key = (group.clone(), resource.clone());
     let spec = world

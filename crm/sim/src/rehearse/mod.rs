@@ -1,7 +1,10 @@
-//! `crm verify`: runs the real core under every fault that a configuration can meet, and reports the effect on its groups.
+//! `crm verify`: runs the real core under every fault that a configuration can meet, and reports
+//! the effect on its groups.
 //!
-//! [`Subject`] is the configuration, [`single_faults::single`] lists its faults, [`try_once`] runs one or two of them from a seed, [`verify`] runs all
-//! and summarises, and [`replay`] and [`simulate`] return the timeline of one run. The deliberately broken rules of the simulator are never used here.
+//! [`Subject`] is the configuration, [`single_faults::single`] lists its faults, [`try_once`] runs
+//! one or two of them from a seed, [`verify`] runs all and summarises, and [`replay`] and
+//! [`simulate`] return the timeline of one run. The deliberately broken rules of the simulator are
+//! never used here.
 
 mod agent_times;
 mod case;

@@ -1,4 +1,5 @@
-//! Tracks each group from the simulator's ground truth: where it runs, how long it is down, and whether two nodes hold it.
+//! Tracks each group from the simulator's ground truth: where it runs, how long it is down, and
+//! whether two nodes hold it.
 
 use crate::clock::Micros;
 use crate::models::agents::State;
@@ -21,16 +22,16 @@ pub(super) struct GroupHistory {
     /// The node on which all its resources run.
     pub(super) on: Option<Seat>,
     pub(super) down_since: Option<Micros>,
-    /// Sum of the times that it was down, those that have ended.
+    /// The total length of the outages that have ended.
     pub(super) down: Micros,
     /// The last node on which all its resources ran.
     pub(super) last_on: Option<Seat>,
-    /// It has gone from one node to another.
+    /// The group has moved from one node to another.
     pub(super) has_moved: bool,
     /// When its first resource began to start after it went down.
     pub(super) starting_at: Option<Micros>,
     both_since: Option<Micros>,
-    /// Sum of the times that two nodes held it.
+    /// The total time for which two nodes held the group.
     pub(super) both: Micros,
 }
 
@@ -68,7 +69,7 @@ impl GroupHistory {
         let runs: Vec<Seat> = live(world).filter(|seat| is_whole(world, *seat, group)).collect();
         let holders =
             live(world).filter(|seat| world.machines[*seat].agents.holds_group(&group.id)).count();
-        // It stays where it was as long as it serves there.
+        // The group counts as staying on its node for as long as it serves there.
         self.on = self.on.filter(|seat| runs.contains(seat)).or(runs.first().copied());
         match (self.on, self.down_since) {
             (None, None) => (self.down_since, self.starting_at) = (Some(now), None),

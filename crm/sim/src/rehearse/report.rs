@@ -12,7 +12,8 @@ use serde::Serialize;
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     pub cluster: String,
-    /// No guarantee was violated and no group with data ran on two nodes, in the runs that break no assumption.
+    /// No guarantee was violated and no group with data ran on two nodes, in the runs that break no
+    /// assumption.
     pub kept: bool,
     /// The assumptions of the runs.
     pub assumed: Vec<String>,
@@ -29,7 +30,7 @@ pub struct Report {
     pub harmless: Vec<String>,
     pub singles: Coverage,
     pub pairs: Coverage,
-    /// What the pairs did to each group, those that break no assumption.
+    /// The effect of pairs of faults on each group, for the pairs that break no assumption.
     pub tallies: Vec<Tally>,
     pub worst: Vec<Worst>,
     /// Groups that did not come up even without a fault.
@@ -38,7 +39,7 @@ pub struct Report {
     pub simulated_s: u64,
 }
 
-/// How much of what could be tried was tried.
+/// How many of the possible faults and pairs were tried.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Coverage {
     pub covered: usize,
@@ -53,7 +54,7 @@ pub struct Budget {
     pub group: String,
     /// As `crm check` prints it.
     pub words: String,
-    /// What its starts take on top, as assumed.
+    /// The assumed time of the group's starts, which adds to the budget.
     pub start_s: (f64, f64),
     /// From the death of its node to its first start elsewhere.
     pub until_start_s: Option<(f64, f64)>,
@@ -87,11 +88,11 @@ pub struct Row {
 #[serde(rename_all = "kebab-case")]
 pub enum Operator {
     No,
-    /// No other node can run it: it waits for the repair.
+    /// No other node can run the group, so it waits for the repair.
     Repair,
-    /// It waits for the repair, or for an operator's confirmation.
+    /// The group waits for the repair, or for an operator's confirmation.
     RepairOrWord,
-    /// Even after the repair it waits for `crm clear`.
+    /// Even after the repair, the group waits for `crm clear`.
     Clear,
 }
 
@@ -113,7 +114,7 @@ pub struct Tally {
 #[derive(Clone, Debug, Serialize)]
 pub struct Worst {
     pub why: String,
-    /// It counts against the configuration.
+    /// The run counts against the configuration.
     pub failed: bool,
     pub faults: String,
     pub breaks: Option<Assumption>,
@@ -368,7 +369,7 @@ fn row(
         End::Lost => "NEVER RUNS AGAIN".to_owned(),
         End::NeverUp => "was down before the fault".to_owned(),
     };
-    // Those that lasted until the repair are the longest.
+    // The outages that lasted until the repair are the longest.
     let length = |outcome: &GroupOutcome| outcome.down.unwrap_or(Micros::MAX);
     let mut downs: Vec<Option<Micros>> = outcomes().map(|(outcome, _)| outcome.down).collect();
     downs.sort_by_key(|down| down.unwrap_or(Micros::MAX));

@@ -42,10 +42,11 @@ pub fn replay(
     Ok((moments, trial))
 }
 
-/// Runs a cluster through events of the form `10s crash alpha; 30s cut alpha beta`, counted from the moment when it is up, and then for `lasts`, or
-/// until nothing more is to be expected.
+/// Runs a cluster through events of the form `10s crash alpha; 30s cut alpha beta`, counted from
+/// the moment when it is up, and then for `lasts`, or until nothing more is to be expected.
 ///
-/// # Errors An invalid event, with its position and a hint.
+/// # Errors
+/// An invalid event, with its position and a hint.
 pub fn simulate(
     subject: &Subject,
     events: &str,

@@ -1,4 +1,5 @@
-//! One run: the cluster starts, one or two faults occur and are repaired, and an operator helps if needed.
+//! One run: the cluster starts, one or two faults occur and are repaired, and an operator helps if
+//! needed.
 
 use super::outage_tracker::OutageTracker;
 use super::{Case, Fault, Subject, agent_times, inject};
@@ -15,24 +16,25 @@ use crm_core::model::Failback;
 /// How a group ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum End {
-    /// It served all the time, where it was.
+    /// The group served on its node all the time.
     Untouched,
     /// Its node paused, and nothing was started again.
     Resumed,
-    /// It was down for a while, and serves where it was.
+    /// The group was down for a while, and serves on the same node.
     Restarted,
-    /// It served on another node, until `failback: auto` brought it back.
+    /// The group served on another node, until `failback: auto` brought it back.
     MovedBack,
     Moved {
         to: Seat,
     },
-    /// It served again only after the fault was repaired.
+    /// The group served again only after the fault was repaired.
     Waited,
-    /// It served again only after an operator had cleared its failures.
+    /// The group served again only after an operator had cleared its failures.
     Operator,
-    /// It never served again, though everything was repaired and cleared: I4 is broken.
+    /// The group never served again, although everything was repaired and cleared. This violates
+    /// I4.
     Lost,
-    /// It did not come up even before the fault.
+    /// The group did not come up even before the fault.
     NeverUp,
 }
 
@@ -40,11 +42,11 @@ pub enum End {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupOutcome {
     pub end: End,
-    /// How long it was down, until it served again by itself; `None` if it did not.
+    /// The time until the group served again by itself, or `None` if it did not.
     pub down: Option<Micros>,
     /// How long two nodes held it.
     pub both: Micros,
-    /// From the fault until it began to start again, where it did by itself.
+    /// The time from the fault until the group began to start again by itself.
     pub until_start: Option<Micros>,
 }
 
@@ -60,7 +62,7 @@ pub struct Trial {
     pub simulated: Micros,
     /// Everything that happened, if that was wanted.
     pub entries: Vec<Entry>,
-    /// The same for the same case.
+    /// A digest of the run. The same case gives the same digest.
     pub digest: u64,
 }
 
@@ -214,7 +216,8 @@ impl Stage {
         self.world.now = self.world.now.max(until);
     }
 
-    /// Waits briefly for the group's open agent calls, because a resource cannot be killed during one.
+    /// Waits briefly for the group's open agent calls, because a resource cannot be killed during
+    /// one.
     fn until_idle(&mut self, fault: &Fault) {
         let cluster = self.world.cluster.clone();
         let Some(group) = fault.group(&cluster) else { return };
@@ -328,7 +331,8 @@ impl Stage {
     }
 }
 
-/// The delay of the second fault: during the first one's detection, during its fencing, during the restarts, or afterwards.
+/// The delay of the second fault: during the first one's detection, during its fencing, during the
+/// restarts, or afterwards.
 fn gap(subject: &Subject, random: &mut Random) -> Micros {
     let deadtime = subject.cluster.timing.deadtime.as_micros();
     let starts =

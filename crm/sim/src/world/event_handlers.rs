@@ -191,7 +191,7 @@ impl World {
             counter: opened.counter,
             packet,
         };
-        // An attacker who delivers what had been lost only delays it.
+        // An attacker who replays a lost packet has only delayed that packet.
         if datagram.origin == Origin::Replayed && observe::came_before(self, seat, &input) {
             self.give_replayed(seat, input);
             return;
@@ -203,7 +203,8 @@ impl World {
         self.give(seat, input);
     }
 
-    /// I9: a replayed packet must change nothing. What time alone would do is done before.
+    /// Checks that a replayed packet changes nothing (I9). The node first does all that is due, so
+    /// that any further change comes from the packet.
     fn give_replayed(&mut self, seat: Seat, input: Input) {
         for _ in 0..3 {
             self.give(seat, Input::Wake);
@@ -276,11 +277,12 @@ impl World {
             (Action::Stop, OpOutcome::Done) => Belief::Stopped,
             (Action::Status, OpOutcome::Done | OpOutcome::RunningPromoted) => Belief::Running,
             (Action::Status, OpOutcome::NotRunning) => Belief::Stopped,
-            // AS6: what nobody started since the boot does not run, whatever a failed look says.
+            // A resource that was not started since the boot is stopped, even if its status check
+            // fails (AS6).
             (Action::Status, _) if !machine.agents.was_started(&child.key) => Belief::Stopped,
             // A check that fails does not undo a successful stop.
             (Action::Status, _) if before == Belief::Stopped => before,
-            // A look that was cut off says nothing new.
+            // An interrupted status check gives no new information.
             (Action::Status, OpOutcome::TimedOut | OpOutcome::Cancelled) => before,
             _ => Belief::Doubtful,
         };
@@ -331,7 +333,7 @@ impl World {
                 FenceResult::Off
             }
             (true, true) if executed.is_none() => silent,
-            // A `command` does not say whether it had anything to do.
+            // A `command` device does not report whether the machine was on.
             (true, true) if switched || device.agent == "command" => FenceResult::Off,
             (true, true) => FenceResult::AlreadyOff,
             (true, false) => match self.reports_on(target, &device) {

@@ -1,7 +1,7 @@
-//! The world: machines, network, devices, one queue of what happens, one true time.
+//! The simulated world: machines, network and devices, with one event queue and one true time.
 //!
-//! [`World::step`] takes the next happening, lets it act, and has every invariant checked. The
-//! same plan gives the same world, whatever the machine it runs on.
+//! [`World::step`] handles the next event, and then checks every invariant. The same plan gives the
+//! same run on every host.
 
 mod event_handlers;
 mod node_shell;
@@ -50,7 +50,7 @@ pub struct World {
     pub devices: Devices,
     pub store: Store,
     pub operator: Operator,
-    /// Only the random operator keeps one.
+    /// The log of agent calls. Only the random operator enables it.
     pub agent_log: Option<crate::models::agent_log::AgentLog>,
     pub ghost: Ghost,
     pub trace: Trace,
@@ -70,12 +70,13 @@ pub struct World {
     pub mirrors: crate::models::mirrored_disks::Mirrors,
     pub drbd: crate::models::drbd::Drbd,
     pub load: crate::faults::load::Load,
-    /// Packets are neither sealed nor opened, machines have the one true clock, and whatever starts
-    /// starts in step: for a search, in which equal states must be seen to be equal.
+    /// Packets are not sealed, all machines use the true time, and starts are aligned to the
+    /// heartbeat. The search needs this to recognise equal states.
     pub unsealed: bool,
-    /// After this nothing goes wrong any more.
+    /// All faults have been repaired, and no further random fault occurs.
     pub healed: bool,
-    /// Faults of the kind `When` that wait for their moment, with how many to let pass.
+    /// The faults of the kind `When` that wait for their trigger, each with the number of triggers
+    /// to skip.
     pub armed: SortedMap<usize, u32>,
     pub(crate) random: Streams,
     pub phases: crate::promises::liveness::Phases,
@@ -94,7 +95,7 @@ pub(crate) struct Streams {
     pub(crate) attacker: Random,
 }
 
-/// What a run amounted to.
+/// The statistics of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
     pub events: u64,
@@ -116,9 +117,9 @@ pub struct Figures {
 }
 
 impl Figures {
-    /// Those of another run, on top.
+    /// Adds the figures of another run.
     pub fn add(&mut self, one: Figures) {
-        // Taken apart, so that a new figure is not forgotten here.
+        // Destructured, so that a new field cannot be forgotten here.
         let Figures {
             events,
             simulated,
@@ -163,7 +164,7 @@ impl World {
         World::with(plan, trace, root, false)
     }
 
-    /// A world in which nothing is left to chance.
+    /// Creates a world without randomness.
     ///
     /// # Errors
     /// As [`World::new`].
@@ -209,7 +210,7 @@ impl World {
             })
             .collect::<Vec<Machine>>();
         let former = crate::faults::old_release::former(&root, &plan, machines.len());
-        // Nobody brings a configuration into force that some node does not know.
+        // Versions differ only if the first release understands the configuration.
         let may_differ = cluster.newer.is_none() && cluster.managed().next().is_none();
         for (machine, former) in machines.iter_mut().zip(former) {
             let former = former && may_differ;
@@ -260,8 +261,8 @@ impl World {
         Ok(world)
     }
 
-    /// The same world goes on with other luck, and seals no more packets: for many ends of one
-    /// beginning.
+    /// Replaces all random streams and stops sealing packets, so that many different runs can start
+    /// from one state.
     pub fn draws_anew(&mut self, root: &Random) {
         self.unsealed = true;
         self.network.draws_anew(root.fork("network"));
@@ -301,7 +302,7 @@ impl World {
         }
     }
 
-    /// Lets the next thing happen. False when nothing is left, or a promise is broken.
+    /// Handles the next event. Returns false if there is none, or if a promise has been violated.
     pub fn step(&mut self) -> bool {
         if self.ghost.violation.is_some() {
             return false;
@@ -343,7 +344,7 @@ impl World {
         self.queue.push(at, Happening::DaemonStarts { seat, boot });
     }
 
-    /// When something that is due at `at` on this machine starts.
+    /// The time at which a start that is due at `at` happens on this machine.
     pub fn in_step(&self, at: Micros, seat: Seat) -> Micros {
         if !self.unsealed {
             return at;
@@ -352,7 +353,7 @@ impl World {
         at.next_multiple_of(step) + seat as u64 * 20 * MILLI
     }
 
-    /// The plug is pulled.
+    /// Cuts the machine's power.
     pub fn power_off(&mut self, seat: Seat, why: &str) {
         let machine = &mut self.machines[seat];
         if !machine.powered {
@@ -378,7 +379,7 @@ impl World {
         self.ghost.beliefs.retain(|(at, _, _), _| *at != seat);
     }
 
-    /// The daemon is gone; the machine and its resources go on.
+    /// Ends the daemon. The machine and its resources keep running.
     pub fn end_daemon(&mut self, seat: Seat, why: &str) {
         let machine = &mut self.machines[seat];
         if !machine.ends() {
@@ -444,7 +445,7 @@ impl World {
         node.holds_lock(LockId(u64::from(boot)));
         node.set_boot_id(boot.to_string());
         node.recall_versions(if machine.former {
-            // Inside it is the present program: it has to know that it plays an older one.
+            // The present code plays the first release, and must know its own version as such.
             [(machine.id.clone(), MINOR_LOWEST)].into()
         } else {
             machine.versions.clone()
@@ -491,7 +492,8 @@ impl World {
             return;
         }
         let Some(daemon) = &mut machine.daemon else { return };
-        // Once it knows: what a frozen daemon had decided before comes out first when it thaws.
+        // Set only when the daemon learns of the failure, because a frozen daemon first emits its
+        // earlier outputs when it thaws.
         daemon.write_failed |= matches!(input, Input::WriteFailed { .. });
         let local = machine.clock.read(self.now);
         daemon.node.handle(local, input);
@@ -539,7 +541,7 @@ impl World {
     }
 }
 
-/// No alarm rings sooner than this: a node that wants to be woken at once still lets time pass.
+/// The shortest delay of a wake-up, so that time passes even if a node asks to be woken at once.
 const ALARM_MIN: Micros = 20;
-/// What the one clock of a world without chance reads at its beginning.
+/// The initial reading of the clock in a world without randomness.
 pub(crate) const CLOCK_OFFSET: u64 = 1_000_000;

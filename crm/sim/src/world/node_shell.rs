@@ -75,7 +75,8 @@ impl World {
                 let Some(target) = self.seat_of(&target) else { return };
                 let cuts = matches!(what, Order::Cut { .. });
                 self.figures.fences += u64::from(cuts);
-                // What it heard when it decided counts, and that was before it froze.
+                // A fencing is judged by the peers that were reachable at its decision. A thawed
+                // daemon decided before the freeze.
                 if cuts && !self.machines[seat].says_the_rest {
                     invariants::a_minority_fences_nobody(self, seat, target);
                 }
@@ -94,8 +95,8 @@ impl World {
                     what,
                 );
                 let course = self.by_its_wiring(target, &device, what, course);
-                // Half of the time is over when the program has told the board. Ended before that,
-                // it tells nothing.
+                // The fence agent has sent its command to the BMC after half of the time. An agent
+                // that is killed earlier sends nothing.
                 let told = |at: u64| self.now + (at - self.now) / 2;
                 let runs_to_its_end = device.agent != "command" && !reads_power(&device);
                 let ends = match what {
@@ -184,7 +185,7 @@ impl World {
                 self.give_later(seat, Input::DryRunEnded { from, request, preview });
             }
             Output::Preview { preview, .. } => self.operator.preview = Some(*preview),
-            // Nobody here has key files.
+            // Simulated nodes have no key files.
             Output::ChangeKeys { .. } => {}
         }
     }
@@ -352,7 +353,7 @@ impl World {
         }
     }
 
-    /// An input that a duty causes is given after the duties at hand.
+    /// Queues an input that an output has caused, for delivery after the pending outputs.
     fn give_later(&mut self, seat: Seat, input: Input) {
         if let Some(daemon) = &mut self.machines[seat].daemon {
             daemon.later.push_back(input);

@@ -1,4 +1,4 @@
-//! The steps of planned moves and reboots, which the simulated shell leaves to a course.
+//! The steps of planned moves and reboots, which the simulated shell leaves to a directed plan.
 
 use crm_core::data::reboot::RebootOrder;
 use crm_core::types::id::OpId;

@@ -23,7 +23,7 @@ impl Clone for Envelope {
     }
 }
 
-/// What a datagram proved.
+/// The content of an authenticated datagram.
 #[derive(Clone, Debug)]
 pub struct Opened {
     pub from: NodeId,
@@ -66,7 +66,8 @@ impl Envelope {
         }
     }
 
-    /// Opens a datagram; `None` where it proves nothing, or is a part of more.
+    /// Opens a datagram. Returns `None` if it is not authentic, or is a fragment of an incomplete
+    /// message.
     pub fn open(&mut self, now: Micros, bytes: &[u8]) -> Option<Opened> {
         let opened = self.endpoint.as_mut()?.open(now, bytes).ok()??;
         Some(Opened {
@@ -84,10 +85,10 @@ impl Envelope {
     }
 }
 
-/// A key file with one random key.
+/// Creates a key file with one random key.
 ///
 /// # Errors
-/// Never with 32 random bytes; the reader's own words if it were.
+/// The key reader's error, which 32 random bytes never cause.
 pub fn new_keys(random: &mut Random) -> Result<(String, AuthKeys), String> {
     let mut bytes = [0u8; 32];
     for chunk in bytes.chunks_mut(8) {

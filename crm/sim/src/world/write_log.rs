@@ -9,40 +9,40 @@ use crm_core::types::id::{Epoch, NodeId, Stamp, WriteId};
 /// One thing that a daemon did with its store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Entry {
-    /// A daemon starts, and finds this.
+    /// A daemon starts, and reads this state.
     Starts(Box<Stored>),
     Writes(WriteId, Box<Stored>),
     /// Everything up to this write is on the disk, and the daemon knows.
     Synced(WriteId),
-    /// It says something that its disk must not forget.
+    /// The daemon sends a claim that its disk must not forget.
     Says(Claim),
 }
 
-/// What others may rely on from now on.
+/// The facts in a message on which other nodes may rely from now on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// In which kind of message.
+    /// The kind of the message.
     pub what: &'static str,
     pub epoch: Epoch,
-    /// For whom it votes in this epoch, if it says so.
+    /// The candidate for which the node votes in this epoch, if the message names one.
     pub vote: Option<NodeId>,
-    /// It has this record, or a newer one.
+    /// The node has this record, or a newer one.
     pub stamp: Stamp,
-    /// Its store was written this often.
+    /// The number of writes to the node's store.
     pub writes: u64,
 }
 
-/// Kept by a world that is asked to.
+/// The log of all machines. A world keeps it only on request.
 #[derive(Clone, Debug, Default)]
 pub struct Diary(Option<Vec<(Seat, Entry)>>);
 
 impl Diary {
-    /// From now on everything is written down.
+    /// Starts logging.
     pub fn open(&mut self) {
         self.0.get_or_insert_default();
     }
 
-    /// What was written down of one machine.
+    /// The entries of one machine.
     #[must_use]
     pub fn of(&self, seat: Seat) -> Vec<Entry> {
         let all = self.0.iter().flatten();
@@ -79,8 +79,8 @@ fn claim(own: &NodeId, packet: &Packet) -> Option<Claim> {
         Message::VoteRequest { epoch } => {
             claim("request for votes", epoch, Some(own), Stamp::default())
         }
-        // Its record is what the candidate may take over, and may be ahead of the disk: nobody counts
-        // it as persisted here.
+        // A vote's record is offered to the candidate, and may be ahead of the disk. No node counts
+        // that record as persisted by the voter.
         Message::Vote { epoch, .. } => claim("vote", epoch, Some(&packet.to), Stamp::default()),
         Message::Propose { epoch, record } => claim("proposal", epoch, Some(own), record.stamp),
         Message::Accepted { epoch, stamp, .. } => claim("acknowledgement", epoch, None, *stamp),

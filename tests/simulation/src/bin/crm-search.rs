@@ -234,7 +234,7 @@ fn jobs(arguments: &Arguments) -> Result<Vec<Job>, String> {
     Ok(all.filter(|(layout, workload)| workload.suits(layout)).collect())
 }
 
-/// The searches that were finished, one a line.
+/// The finished searches, one per line.
 struct Done {
     file: Option<Mutex<std::fs::File>>,
     names: SortedSet<String>,

@@ -1,4 +1,4 @@
-//! Many seeds over many layouts, on a few threads; each world stays on one.
+//! Runs many seeds on many layouts, on a few threads. Each world stays on one thread.
 
 pub mod progress;
 pub mod report;
@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-/// How to run and shrink plans: by the product's rules, or with one of them broken.
+/// Runs and shrinks plans, either under the product's rules or with some of them broken.
 #[derive(Clone, Copy)]
 pub struct Runner {
     /// The broken rules and their name; `None` for the product.
@@ -83,11 +83,11 @@ pub struct Campaign {
 pub struct Failure {
     pub plan: Plan,
     pub violation: Violation,
-    /// The profile was asked for, not drawn.
+    /// The profile, if the user chose it instead of the seed.
     pub profile: Option<Profile>,
 }
 
-/// What it all amounted to.
+/// The sums over all runs of a campaign.
 #[derive(Clone, Debug, Default)]
 pub struct Totals {
     pub runs: u64,
@@ -99,7 +99,7 @@ pub struct Totals {
     pub violations: SortedMap<&'static str, u64>,
 }
 
-/// Runs everything; with failures, in order of their seeds.
+/// Runs the whole campaign. The failures are returned in the order of their seeds.
 ///
 /// # Errors
 /// A layout that cannot be parsed.

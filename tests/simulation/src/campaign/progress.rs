@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::io::{self, Write};
 use std::path::Path;
 
-/// What the pieces amounted to together. The sums are over all pieces, of whatever build.
+/// The sums over all pieces of a campaign, whichever build ran them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ledger {
@@ -24,7 +24,7 @@ pub struct Ledger {
     pub fences: u64,
     pub acknowledged: u64,
     pub faults: SortedMap<String, u64>,
-    /// Violations by promise; found ones stay here also after they were fixed.
+    /// The violations by promise. A violation stays listed after its bug was fixed.
     pub violations: SortedMap<String, u64>,
     pub wall_seconds: f64,
     /// Seconds until everything ran again after the last fault (I4), and in how many runs.
@@ -40,7 +40,7 @@ pub struct Ledger {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Piece {
-    /// What ran, as the caller names it: a commit.
+    /// The caller's name for the build, usually a commit.
     pub build: String,
     pub from: u64,
     /// How many seeds.
@@ -66,7 +66,7 @@ impl Ledger {
         })
     }
 
-    /// Written beside and renamed: an interrupted campaign loses one piece at the most.
+    /// Writes a temporary file and renames it, so an interrupted campaign loses at most one piece.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -118,7 +118,7 @@ impl Ledger {
             *self.violations.entry((*promise).to_owned()).or_default() += count;
         }
         match self.pieces.last_mut() {
-            // One line for what one build ran in one go.
+            // Consecutive pieces of the same build share one entry.
             Some(last)
                 if last.build == piece.build
                     && last.layouts == piece.layouts

@@ -1,4 +1,4 @@
-//! What is printed: figures, failures, traces.
+//! Prints the figures, failures and traces of a campaign.
 
 use crate::campaign::{Failure, Runner, Totals};
 use crate::run::{Keep, Verdict};
@@ -67,7 +67,7 @@ fn spread(seconds: &SortedMap<u64, u64>, bound: Micros) -> String {
     )
 }
 
-/// The same for programs.
+/// The figures as JSON.
 #[must_use]
 pub fn json(totals: &Totals, took: f64) -> String {
     let f = &totals.figures;
@@ -99,7 +99,8 @@ pub fn json(totals: &Totals, took: f64) -> String {
     .to_string()
 }
 
-/// A failing seed: what broke, how to see it again, the smallest plan, the end of its trace.
+/// Describes a failing seed: the violation, the command that replays it, the smallest plan, and the
+/// end of the trace.
 ///
 /// # Errors
 /// A layout that cannot be parsed.

@@ -45,7 +45,7 @@ pub fn shrink(plan: &Plan, invariant: &str) -> Result<(Plan, u32), String> {
     }
 }
 
-/// The plan with one thing made plainer each.
+/// Variants of the plan, each with one simplification.
 fn simpler(plan: &Plan) -> Vec<Plan> {
     let mut all = Vec::new();
     if plan.begin != Begin::Founded {

@@ -36,7 +36,7 @@ const WEB: Shape = Shape {
     stateless: true,
     ties: &[],
 };
-/// Beside the database, and only once it runs.
+/// Runs on the database's node, and starts after the database.
 const REPORTS: Shape = Shape {
     name: "reports",
     prefer: &["beta", "alpha"],
@@ -44,7 +44,7 @@ const REPORTS: Shape = Shape {
     stateless: false,
     ties: &["runs_with: [db]", "starts_after: [db]"],
 };
-/// Not beside the database if it can be helped; goes home by itself.
+/// Avoids the database's node, and fails back automatically.
 const ARCHIVE: Shape = Shape {
     name: "archive",
     prefer: &["alpha", "gamma"],
@@ -75,7 +75,7 @@ const RO: Shape = Shape {
     ties: &["follow: pg standby", "otherwise: primary"],
 };
 
-/// At home where nobody votes.
+/// Prefers nodes that do not vote.
 const ROAMING: Shape = Shape {
     name: "roaming",
     prefer: &["n30", "n31", "n02"],
@@ -389,7 +389,7 @@ pub const LAYOUTS: &[Layout] = &[
     },
 ];
 
-/// Layouts that take long: they run when they are named.
+/// The slow layouts, which run only when they are named.
 pub const LARGE: &[Layout] = &[
     Layout {
         name: "pair-early",

@@ -16,13 +16,14 @@ use crate::random_operator::{Setup, simulated};
 pub enum Course {
     /// H1: two records of one version, one of them written by a coordinator that was cut off.
     SameVersion,
-    /// H5: a node that proved another dead leads again after others have given that node a group.
+    /// H5: a node that proved another dead is coordinator again, after the other nodes have given
+    /// the returned node a group.
     OldProof,
     /// H7: the loser of a tie is back before the winner's first record is written.
     TieWinner,
-    /// H11: one of three is lost for good, another was away.
+    /// H11: one of three nodes is lost for good, and another node was down.
     TwoOfThree,
-    /// H4: four machines, two and two of which hear one another.
+    /// H4: four machines are split into two pairs.
     Halves,
     /// R13: a machine stands still while it is given a group, and so does its clock (AS2).
     SlowWake,
@@ -34,15 +35,17 @@ pub enum Course {
     StopsThatHang,
     /// H13: a group is handed on while the reports of its owner are lost.
     LostReports,
-    /// H9: a node that has not heard an owner for long is elected.
+    /// H9: a node is elected that has not received an owner's heartbeats for a long time.
     LongSilence,
-    /// H9: a coordinator that is deposed, and does not know it, renews a lease.
+    /// H9: a coordinator renews a lease, unaware that it was replaced.
     Chain,
     /// H7, R12: a node that was proved dead is back while its group is being given away.
     BackTooSoon,
-    /// R12: a node that was proved dead is back beside a coordinator that does not know of it.
+    /// R12: a node that was proved dead returns, and reaches a coordinator that has not seen the
+    /// proof.
     BackBesideTheDeposed,
-    /// R16: the only voter is back behind a cut link, after an operator let the other go on.
+    /// R16: the only voter returns behind a cut link, after an operator let the other node
+    /// continue.
     BackAlone,
     /// H35: a node that was given up is back with changes that the others do not have.
     Parted,
@@ -52,14 +55,14 @@ pub enum Course {
     OwnerAlone,
     /// R24: one node of a pair without fencing is dead, and the other one reboots.
     SurvivorReboots,
-    /// H24: the report that a copy is whole again is overtaken by a new ban.
+    /// H24: a new stale mark overtakes the report that a copy is up to date again.
     LateLift,
-    /// R16, H35: both have gone on, and the daemon of the one that runs everything restarts as the
-    /// other is back.
+    /// R16, H35: both nodes have continued alone. The daemon of the node that runs everything
+    /// restarts just as the other node returns.
     BesideARestart,
-    /// I6: both have gone on, and both are elected above the same epoch.
+    /// I6: both nodes have continued alone, and both are elected above the same epoch.
     OneEpochEach,
-    /// R6: nothing passes between two nodes any more, and each has a device for the other.
+    /// R6: two nodes lose contact, and each has a fencing device for the other.
     Cut,
     /// R40: a day of pauses and short outages, on the layout that the seed chooses.
     Noise,
@@ -204,7 +207,7 @@ impl Course {
         COURSES.iter().find(|(_, known, _)| *known == self).map_or("", |(_, _, layout)| layout)
     }
 
-    /// `None` where something that it waits for does not come.
+    /// Carries the plan out. Returns `None` if a condition that the plan waits for never holds.
     pub(super) fn drive(self, driver: &mut Driver) -> Option<()> {
         match self {
             Course::SameVersion => forks::same_version(driver),

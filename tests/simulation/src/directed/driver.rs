@@ -9,8 +9,8 @@ use crm_sim::queue::{Happening, Seat};
 use crm_sim::random::Random;
 use crm_sim::world::World;
 
-/// A world, and the dice of the plan that directs it. Waits give `None` when what they wait for
-/// does not come, or a promise is broken: the course ends there.
+/// A world, and the random stream of the plan that directs it. A wait returns `None` if its
+/// condition never holds or a promise is violated, which ends the plan.
 pub(super) struct Driver {
     pub(super) world: World,
     pub(super) dice: Random,
@@ -28,18 +28,18 @@ impl Driver {
         Some(())
     }
 
-    /// Lets time pass: `least` to twice as much.
+    /// Waits for between `least` and twice that time.
     pub(super) fn waits(&mut self, least: Micros) -> Option<()> {
         let until = self.world.now + self.about(least);
         self.world.run_until(until).is_none().then_some(())
     }
 
-    /// From `least` to twice as much.
+    /// A random time between `least` and twice that time.
     pub(super) fn about(&mut self, least: Micros) -> Micros {
         self.dice.between(least, 2 * least + 1)
     }
 
-    /// A fault begins; it ends when it is repaired, or after this long.
+    /// Injects a fault, which ends when it is repaired or after `lasts`.
     pub(super) fn strikes(&mut self, kind: Kind, lasts: Micros) -> usize {
         let number = self.world.plan.faults.len();
         self.world.plan.faults.push(Fault { at: self.world.now, lasts, kind });
@@ -61,7 +61,7 @@ impl Driver {
         self.world.queue.push(self.world.now, Happening::PowerOn { seat });
     }
 
-    /// Nothing passes between the two sides.
+    /// Cuts all links between the two sides.
     pub(super) fn parts(&mut self, one: &[Seat], other: &[Seat]) -> usize {
         let paths = one.iter().flat_map(|a| {
             other
@@ -71,17 +71,17 @@ impl Driver {
         self.strikes(Kind::Cut(paths.collect()), FOR_LONG)
     }
 
-    /// Messages of one sort are lost on one way.
+    /// Drops the messages of one sort in one direction.
     pub(super) fn loses(&mut self, from: Seat, to: Seat, sort: Sort) -> usize {
         self.strikes(Kind::Lose { from, to, sort }, FOR_LONG)
     }
 
-    /// What is held back on a way comes now, in any order.
+    /// Delivers the packets that are held back in one direction, in any order.
     pub(super) fn lets_go(&mut self, from: Seat, to: Seat) {
         self.world.queue.push(self.world.now, Happening::LetGo { from, to });
     }
 
-    /// An operator asks for this here, until it is done.
+    /// Repeats an operator's command on this node until the command succeeds.
     pub(super) fn asks(&mut self, seat: Seat, wish: Wish) -> Option<()> {
         for _ in 0..6 {
             let request = self.world.wish(seat, wish)?;
@@ -94,14 +94,14 @@ impl Driver {
         None
     }
 
-    /// Goes on until everything runs, all are told of the newest record, and nothing is under way.
+    /// Runs until every group runs, every node has the newest record, and nothing is under way.
     pub(super) fn settles(&mut self) -> Option<()> {
         self.until(90 * SECOND, |world| world.now > 5 * SECOND && at_rest(world))?;
         self.waits(700 * MILLI)?;
         self.until(30 * SECOND, at_rest)
     }
 
-    /// Goes on until all of a group runs on this machine and nobody has anything else under way.
+    /// Runs until the whole group runs on this machine, and nothing else is under way.
     pub(super) fn brings(&mut self, group: usize, to: Seat) -> Option<()> {
         if owner(&self.world, group) != Some(to) {
             let leader = leader(&self.world)?;
@@ -111,12 +111,12 @@ impl Driver {
         self.settles()
     }
 
-    /// Every machine but these.
+    /// The seats of all machines except these.
     pub(super) fn others(&self, but: &[Seat]) -> Vec<Seat> {
         (0..self.world.machines.len()).filter(|seat| !but.contains(seat)).collect()
     }
 
-    /// One of these.
+    /// Picks one of these seats at random.
     pub(super) fn one_of(&mut self, seats: &[Seat]) -> Option<Seat> {
         seats.get(self.dice.index(seats.len())).copied()
     }
@@ -136,14 +136,14 @@ pub(super) fn on_disk(world: &World, seat: Seat) -> Stamp {
     world.machines[seat].disk.durable().stamp()
 }
 
-/// To whom the newest committed record grants a group.
+/// The owner of a group in the newest committed record.
 pub(super) fn owner(world: &World, group: usize) -> Option<Seat> {
     let (_, record) = world.newest_committed()?;
     let group = &world.cluster.groups.get(group)?.id;
     world.seat_of(record.owner(group)?)
 }
 
-/// Whether anything of a group runs here, or may come to run.
+/// Whether any resource of a group runs on this machine, or may be starting.
 pub(super) fn holds(world: &World, seat: Seat, group: usize) -> bool {
     world.cluster.groups.get(group).is_some_and(|g| world.machines[seat].agents.holds_group(&g.id))
 }
@@ -167,5 +167,5 @@ fn at_rest(world: &World) -> bool {
     still && voters && world.lacking().is_none()
 }
 
-/// Until it is repaired.
+/// The duration of a fault that lasts until it is repaired.
 pub(super) const FOR_LONG: Micros = 10_000 * SECOND;

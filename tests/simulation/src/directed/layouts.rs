@@ -6,7 +6,8 @@ const DB: Shape = Shape { name: "db", prefer: &[], resources: &[], stateless: fa
 
 const WEB: Shape = Shape { name: "web", ..DB };
 
-/// L is longer than W: only there may a chain of two leases outlast T_out, which has W to spare.
+/// The lease (L) is longer than the watchdog's timeout (W). Only then can a chain of two leases
+/// outlast T_out, which has a margin of W.
 const LONG_LEASES: &str = "\
 cluster: rehearsal
 nodes:
@@ -88,7 +89,7 @@ groups:
       - ocf:rehearsal:mysql: {name: mysql, interval: 5s, timeouts: {start: 8s, stop: 8s, status: 4s}}
 ";
 
-/// What the devices take is measured, so how long a node waits in a tie follows from that.
+/// The devices' power-off times are measured, and determine how long a node waits in a tie.
 const MEASURED: &str = "\
 cluster: rehearsal
 nodes:

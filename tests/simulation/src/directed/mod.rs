@@ -1,10 +1,11 @@
-//! Directed plans: one for each rule that random plans do not exercise. A random plan injects
-//! faults at random times. A directed one follows the trace of one hole: it waits for the right
-//! moment and causes the one fault that the rule guards against. The seed varies every time, delay
-//! and disk. Everything stays within AS1 to AS6 (except the clock in `slow-wake`), so the sound
-//! rules must pass.
+//! Directed plans: one for each rule that random plans do not exercise.
 //!
-//! Its steps are written into the world's plan as ordinary faults, and printed with the trace.
+//! A random plan injects faults at random times. A directed plan reproduces one hole of the
+//! protocol: it waits for the right moment, and causes the fault that the rule guards against. The
+//! seed varies all times, delays and disks. Every plan stays within AS1 to AS6 (except for the
+//! clock in `slow-wake`), so the sound rules must pass.
+//!
+//! The steps are added to the world's plan as ordinary faults, and are printed with the trace.
 
 mod catalog;
 mod consensus;
@@ -32,7 +33,7 @@ use driver::Driver;
 use interruptions::platform;
 
 impl Course {
-    /// Where it happens.
+    /// The layout on which the plan runs.
     ///
     /// # Errors
     /// No layout of that name.
@@ -43,7 +44,7 @@ impl Course {
             .ok_or_else(|| format!("no layout is called `{name}`"))
     }
 
-    /// Lets it happen, then heals everything, and asks for what every healed cluster must do.
+    /// Carries the plan out, repairs all faults, and checks that the cluster recovers.
     ///
     /// # Errors
     /// A layout that cannot be parsed.
@@ -81,5 +82,5 @@ impl Course {
     }
 }
 
-/// The course itself says when everything heals.
+/// No scheduled healing: the faults are repaired when the directed plan ends.
 const NEVER: Micros = 100_000 * SECOND;

@@ -31,7 +31,7 @@ use judge::Step;
 use moment::Moment;
 use std::cell::RefCell;
 
-/// Of a thousand commands, so many are followed by another one before the cluster rests.
+/// The share of commands, per thousand, that are followed by another one before the cluster rests.
 const HURRIED: u64 = 150;
 
 /// The cluster that the operator works on. It begins without groups.

@@ -14,7 +14,7 @@ use crm_sim::models::network::{Path, Weather};
 use crm_sim::queue::Seat;
 use crm_sim::random::Random;
 
-/// The plan of this seed; without a profile the seed picks one.
+/// Draws the plan of this seed. Without a profile, the seed picks one.
 #[must_use]
 pub fn draw(seed: u64, layout: Layout, profile: Option<Profile>) -> Plan {
     let mut random = Random::new(seed).fork("plan").fork(layout.name);
@@ -47,7 +47,7 @@ pub fn draw(seed: u64, layout: Layout, profile: Option<Profile>) -> Plan {
     }
     let mut empties = random.fork("empty-disk");
     if layout.witness && profile != Profile::Calm && empties.chance(300) {
-        // Of its own dice, so that all else is drawn as it was.
+        // A separate random stream leaves the seed's other faults unchanged.
         let at = START + empties.below(heals - START);
         let kind = Kind::EmptyDisk { seat: machines - 1 };
         faults.push(Fault { at, lasts: empties.spread(100 * MILLI, 20 * SECOND), kind });
@@ -73,7 +73,7 @@ pub fn draw(seed: u64, layout: Layout, profile: Option<Profile>) -> Plan {
     };
     for _ in 0..drawing.random.below(busy) {
         let mut act = drawing.act();
-        // Often at once after another: a change of mind while the first is under way.
+        // A command often follows the last one at once, while that one is still under way.
         if let Some(last) = acts.last()
             && drawing.random.chance(400)
         {
@@ -100,7 +100,7 @@ pub fn draw(seed: u64, layout: Layout, profile: Option<Profile>) -> Plan {
     plan
 }
 
-/// The same plan in a world in which this assumption does not hold.
+/// Changes the plan so that this assumption does not hold.
 #[must_use]
 pub fn break_assumption(mut plan: Plan, assumption: Assumption) -> Plan {
     let mut random = Random::new(plan.seed).fork("assumption").fork(plan.layout.name);
@@ -119,8 +119,9 @@ pub fn break_assumption(mut plan: Plan, assumption: Assumption) -> Plan {
     plan
 }
 
-/// Now and then a daemon that systemd starts again and again, and that dies each time (H16), until the
-/// watchdog bites or the daemon recovers; at times the machine freezes or dies in the middle of it. Of its own dice.
+/// Sometimes adds a crash loop (H16): systemd restarts a daemon that dies each time, until the
+/// watchdog resets the machine or the daemon recovers. The machine may freeze or crash in the
+/// middle of the loop.
 fn crash_loop(random: &mut Random, machines: usize, heals: Micros, faults: &mut Vec<Fault>) {
     if !random.chance(150) {
         return;
@@ -150,7 +151,8 @@ fn clone_and_firewall(
     faults: &mut Vec<Fault>,
 ) {
     if random.chance(300) {
-        // Early, so that it finds a cluster in service and meets the other faults.
+        // The clone boots early, so that it finds the cluster in service and meets the other
+        // faults.
         let at = START / 2 + random.spread(SECOND, heals - START / 2);
         let kind = Kind::Clone { seat: random.index(machines) };
         faults.push(Fault { at, lasts: random.spread(5 * SECOND, 120 * SECOND), kind });
@@ -366,7 +368,7 @@ fn both(a: Seat, b: Seat, link: Option<u8>) -> Vec<Path> {
     vec![Path { from: a, to: b, link }, Path { from: b, to: a, link }]
 }
 
-/// Faults may strike from half of this on; operators come after it.
+/// Operators' commands begin at this time, and faults at half of it.
 const START: Micros = 12 * SECOND;
 
 #[cfg(test)]
@@ -389,7 +391,7 @@ mod tests {
         assert!(kinds.len() >= 18, "{kinds:?}");
     }
 
-    /// Else a campaign shows nothing about them.
+    /// Otherwise a campaign would not test mixed versions.
     #[test]
     fn clusters_of_both_releases_are_drawn_and_upgraded() {
         let (mut mixed, mut upgrades) = (0, 0);

@@ -132,7 +132,8 @@ pub(super) fn drbd(random: &mut Random, plan: &mut Plan) {
     }
 }
 
-/// Adds the faults of the store to a plan. Most of them come with a fault that makes a node need it.
+/// Adds the faults of the store to a plan. Most of them come with a fault that makes a node need
+/// it.
 pub(super) fn witness_store(random: &mut Random, plan: &mut Plan) {
     if !plan.layout.store || plan.profile == Profile::Calm {
         return;

@@ -15,20 +15,20 @@ use std::time::{Duration, Instant};
 /// How far a search goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// Twists on one path, beside what the workload itself does.
+    /// The number of twists on one path, in addition to the workload's own faults.
     pub twists: u8,
     pub menu: Menu,
-    /// Different states, at most; what is left is not looked at.
+    /// The search ends after this many different states.
     pub states_max: u64,
     /// Wall time, at most.
     pub lasts: Option<Duration>,
-    /// So many of the first twists are left out: an earlier search followed them.
+    /// The number of first twists to skip, because an earlier search has covered them.
     pub from: u64,
     /// Twists that break this assumption are tried, too: a disk (AS1) or a clock (AS2).
     pub breaks: Option<Assumption>,
 }
 
-/// What a search amounted to.
+/// The statistics of a search.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Found {
     /// Different states.
@@ -43,8 +43,8 @@ pub struct Found {
     pub settled: u64,
     /// Nothing within the bounds was left out.
     pub exhausted: bool,
-    /// So many of the first twists of a path, in their order, were followed to the end with every later one, or
-    /// left out.
+    /// The number of first twists, in their order, that were skipped or were searched completely
+    /// with all later twists.
     pub until: u64,
     /// Events of the workload itself.
     pub length: u64,
@@ -52,11 +52,11 @@ pub struct Found {
     pub costs: SortedMap<&'static str, Cost>,
 }
 
-/// What the runs after one kind of twist amounted to, those after a later twist left out.
+/// The cost of the runs after one kind of twist, without the runs after a later twist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
     pub branches: u64,
-    /// Of them, those that led at once into a state met before.
+    /// The runs among these that led at once into a known state.
     pub known: u64,
     pub events: u64,
 }
@@ -136,7 +136,7 @@ struct Search {
 }
 
 impl Search {
-    /// Follows what happens by itself, and branches off at every event.
+    /// Follows the run without further twists, and branches off at every event.
     fn walk(&mut self, mut world: World, left: u8) -> Option<Violation> {
         self.walks += 1;
         let (me, began) = (self.walks, world.now);
@@ -149,7 +149,7 @@ impl Search {
                 return None;
             }
             let state = digest(&world, self.bounds.breaks);
-            // What happened was void by then.
+            // The event had no effect.
             if before.replace(state) == Some(state) {
                 self.found.events += 1;
                 if !world.step() {
@@ -163,7 +163,7 @@ impl Search {
                         self.found.met += 1;
                         return None;
                     }
-                    // Round and round, or nothing moves any more.
+                    // The run has entered a cycle, or nothing changes any more.
                     self.found.settled += 1;
                     return self.complaint(&world);
                 }
@@ -215,7 +215,8 @@ impl Search {
         }
     }
 
-    /// A restored voter of two leaves no majority without it: that one waits for a person (H20).
+    /// When one of two voters is restored, no majority exists without it, and the cluster waits for
+    /// an operator (H20).
     fn complaint(&self, world: &World) -> Option<Violation> {
         let waits = self.bounds.breaks == Some(Assumption::Disk) && world.machines.len() < 3;
         if waits { None } else { complaint(world) }
@@ -233,7 +234,7 @@ impl Search {
     }
 }
 
-/// I4, where nothing moves any more: every group runs unless somebody or a failure forbids it.
+/// Checks a settled cluster: every group runs, unless an operator or a failure prevents that (I4).
 fn complaint(world: &World) -> Option<Violation> {
     let (_, record) = world.newest_committed()?;
     let intents = &record.intents;
@@ -241,7 +242,7 @@ fn complaint(world: &World) -> Option<Violation> {
         || !intents.stopped.is_empty()
         || !intents.standby.is_empty()
         || !record.failures.is_empty()
-        // Of histories that have parted a person decides which to keep (H35).
+        // An operator decides which of two diverged histories to keep (H35).
         || world.ghost.lost.is_some();
     if forbidden {
         return None;
@@ -253,5 +254,5 @@ fn complaint(world: &World) -> Option<Violation> {
     })
 }
 
-/// After the last twist a cluster has come to rest by then.
+/// A cluster has settled within this time after the last twist.
 const SETTLES: Micros = 120 * SECOND;

@@ -1,4 +1,4 @@
-//! What can go wrong at one event: every choice that the search has beside letting it happen.
+//! The faults that the search can inject at an event, instead of letting the event happen normally.
 
 use super::workloads::LONG;
 use crm_core::data::packet::Message;
@@ -21,11 +21,11 @@ pub enum Twist {
     Twice { after: Micros },
     /// The store loses its value just before the request.
     StoreEmptied,
-    /// It gets back the value from before the last write (H20; breaks AS1).
+    /// The store is restored to its value before the last write (H20; breaks AS1).
     StoreRestored,
     /// The write fails.
     WriteFails,
-    /// The agent says that it failed, and what it did is half done.
+    /// The agent reports a failure, and leaves its work half done.
     CallFails,
     /// The agent never ends by itself.
     CallHangs,
@@ -39,26 +39,27 @@ pub enum Twist {
     Unreported,
     /// It was carried out, and is reported late.
     ReportedLate { by: Micros },
-    /// The plug of a machine, just before the event; `torn`: what is not synced is lost.
+    /// The machine loses power just before the event. With `torn`, unsynced writes are lost.
     PowerCut { seat: Seat, back: Micros, torn: bool },
-    /// Only the daemon; what runs goes on.
+    /// The daemon dies, and the resources keep running.
     DaemonDies { seat: Seat, back: Micros, torn: bool },
-    /// The daemon gets nothing for so long; its clock goes on.
+    /// The daemon receives no input for a while, and its clock keeps running.
     Freezes { seat: Seat, lasts: Micros },
-    /// A machine hears the others no more, or is not heard, or both.
+    /// A machine loses its incoming packets, its outgoing packets, or both.
     Isolated { seat: Seat, hears: bool, is_heard: bool, lasts: Micros },
-    /// Two of three machines do not hear one another.
+    /// Two of three machines lose contact with each other.
     Cut { a: Seat, b: Seat, lasts: Micros },
     /// What one machine sends another is held back, and then comes all at once.
     Held { from: Seat, to: Seat, lasts: Micros },
-    /// A power cut, and somebody puts back a copy of the store from so many writes ago (H20; breaks AS1).
+    /// The machine loses power, and its store is restored from `writes` writes ago (H20; breaks
+    /// AS1).
     Restored { seat: Seat, writes: usize },
     /// A virtual machine is paused: its clock and its watchdog stand still too (H25; breaks AS2).
     Paused { seat: Seat, lasts: Micros },
 }
 
 impl Twist {
-    /// Whose plug is pulled, what is not synced being there all the same.
+    /// The machine that this twist powers off, if its unsynced writes survive.
     fn power_cut(self) -> Option<Seat> {
         match self {
             Twist::PowerCut { seat, back: SHORT, torn: false } => Some(seat),
@@ -66,7 +67,7 @@ impl Twist {
         }
     }
 
-    /// A word for its kind.
+    /// The name of the twist's kind.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -133,7 +134,7 @@ pub(crate) fn choices(world: &World, menu: Menu, breaks: Option<Assumption>) -> 
     all
 }
 
-/// Those that leave the assumptions alone.
+/// The choices that break no assumption.
 fn within(world: &World, menu: Menu) -> Vec<Twist> {
     let Some((_, what)) = world.queue.peek() else { return Vec::new() };
     let mut all = Vec::new();
@@ -260,7 +261,7 @@ fn network(world: &World, menu: Menu, all: &mut Vec<Twist>) {
     }
 }
 
-/// Lets it go wrong. `number` tells the faults of one path apart.
+/// Injects the twist. `number` distinguishes the faults of one path.
 pub(crate) fn apply(world: &mut World, twist: Twist, number: usize) {
     let Some((next, _)) = world.queue.peek() else { return };
     match twist {
@@ -323,7 +324,8 @@ fn strike(world: &mut World, twist: Twist, number: usize) {
         Twist::Restored { seat, writes } => {
             world.power_off(seat, "crash");
             world.machines[seat].disk.goes_back(writes);
-            // It cannot know what it said; that nobody believes it any more is what is looked at.
+            // The restored node cannot know which epochs it has sent. The search checks instead
+            // that no peer trusts the node any more.
             world.ghost.epochs.remove(&seat);
             world.ghost.votes.retain(|(voter, _, _), _| *voter != seat);
             world.queue.push(now + SHORT, Happening::PowerOn { seat });
@@ -333,7 +335,7 @@ fn strike(world: &mut World, twist: Twist, number: usize) {
     }
 }
 
-/// Another outcome of the event itself.
+/// Applies a twist that changes the outcome of the event itself.
 fn bend(world: &mut World, twist: Twist) {
     let Some((at, mut what)) = world.queue.pop() else { return };
     world.now = at;
@@ -372,7 +374,7 @@ fn in_steps(at: Micros) -> Micros {
     at.next_multiple_of(500 * MILLI)
 }
 
-/// Numbers of what a workload itself lets happen are below.
+/// The first fault number for twists. The workload's own faults have lower numbers.
 const FIRST: usize = 1_000;
 /// A packet that comes after the deadtime, while an earlier lease still holds.
 const LATE: Micros = 2_200 * MILLI;

@@ -46,7 +46,7 @@ macro_rules! store {
     };
 }
 
-/// A stop may hang for longer than T_out; nothing is looked at in between.
+/// A stop may hang for longer than T_out, and no status check runs in between.
 macro_rules! group {
     ($name:literal, $lines:literal, $more:literal) => {
         concat!(

@@ -1,5 +1,6 @@
-//! When two states of a world count as the same: everything that can make a difference later, with
-//! moments counted from now and random numbers by the order in which they appear.
+//! Decides when two states of a world count as the same. The digest covers all that can make a
+//! difference later. Times count from now, and random numbers are replaced by the order of their
+//! first appearance.
 
 use crm_core::data::witness_store::{StoreAction, StoreAnswer, StoreValue};
 use crm_core::types::hashing::{EPOCHS, VERSIONS};
@@ -72,7 +73,8 @@ fn compare_with_store(world: &World, value: &StoreValue, hasher: &mut Canonical)
     stored.map(|writes| writes.cmp(&value.stored.writes)).hash(hasher);
 }
 
-/// H20: what a store may go back to, and by how much others know more of it.
+/// Hashes the states to which a store may be restored, and how far the peers' knowledge of it is
+/// ahead (H20).
 fn counters(world: &World, machine: &Machine, hasher: &mut Canonical) {
     machine.disk.before().for_each(|stored| stored.hash(hasher));
     let Some(daemon) = &machine.daemon else { return };
@@ -83,7 +85,7 @@ fn counters(world: &World, machine: &Machine, hasher: &mut Canonical) {
     }
 }
 
-/// What is still to happen; what is void by now is left out.
+/// Hashes a future event, unless the event would be ignored by now.
 fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical) {
     let kind = std::mem::discriminant(what);
     let put = |hasher: &mut Canonical| {
@@ -120,7 +122,7 @@ fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical
                 (seat, &child.key, killed).hash(hasher);
             }
         }
-        // It follows from when the call began, and matters where the end is missing.
+        // The timeout follows from the start of the call, and matters only if the call has no end.
         Happening::ChildTimesOut { seat, boot, child } => {
             if world.machines[*seat].boot == *boot
                 && world.machines[*seat].agents.children().contains_key(child)
@@ -246,7 +248,7 @@ fn network(world: &World, hasher: &mut Canonical) {
     }
 }
 
-/// What the promises look at beside the machines.
+/// Hashes the ground truth that the promises use in addition to the machines.
 fn truth(world: &World, hasher: &mut Canonical) {
     let newest = world.ghost.committed.last_key_value().map(|(stamp, _)| *stamp);
     newest.hash(hasher);
@@ -256,9 +258,9 @@ fn truth(world: &World, hasher: &mut Canonical) {
     world.ghost.coordinators.last_key_value().hash(hasher);
     if let Some(lost) = &world.ghost.lost {
         (lost.after, lost.until, lost.met, lost.apart).hash(hasher);
-        // Which epochs are whose (I6).
+        // Which node coordinates which epoch (I6).
         (hasher.newest.0 % world.machines.len() as u64).hash(hasher);
-        // Where histories have parted, whose past is in whose.
+        // For diverged histories, which record descends from which.
         for machine in &world.machines {
             let Some(record) = &machine.disk.durable().record else { continue };
             let known = world.machines.iter().filter_map(|other| other.disk.durable().committed);
@@ -361,7 +363,8 @@ impl Hasher for Canonical {
     }
 }
 
-/// Longer ago than every length of time that a searched configuration knows is just long ago.
+/// Times further in the past count as equal. This exceeds every duration in the searched
+/// configurations.
 const OLD: i128 = 15_000_000;
-/// As far ahead as nothing that matters.
+/// Times further in the future count as equal.
 const FAR: i128 = 60_000_000;

@@ -11,7 +11,7 @@ use crm_sim::queue::Happening;
 use crm_sim::trace::Trace;
 use crm_sim::world::World;
 
-/// What goes on by itself.
+/// What happens in a run apart from the search's faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
     /// Nothing: everything runs.
@@ -22,15 +22,15 @@ pub enum Workload {
     Joins,
     /// The machine that runs the first group loses power.
     OwnerDies,
-    /// The same, while the first group is banned from the second node (H24).
+    /// The same, while the first group has a stale mark on the second node (H24).
     Stale,
-    /// The same, and every group is.
+    /// The same, with a stale mark for every group.
     AllStale,
-    /// The daemon of the machine that runs the first group dies; what runs goes on (H15, H16).
+    /// The daemon on the first group's node dies, and the resources keep running (H15, H16).
     DaemonRestarts,
-    /// The first two machines do not hear one another for a while.
+    /// The first two machines lose contact for a while.
     Cut,
-    /// The machine that runs the first group hears nobody for a while.
+    /// The machine that runs the first group is isolated for a while.
     Isolated,
     /// An operator moves the first group.
     Migrates,
@@ -38,10 +38,12 @@ pub enum Workload {
     Leaves,
     /// An operator stops everything, and starts it again (R15).
     StopsAll,
-    /// One of two dies, and later the other, which went on alone; an operator lets the first go on without
-    /// what only the other knew, and then that one is back (R20, H23, H35).
+    /// One node of a pair dies. The second continues alone, and dies later. An operator lets the
+    /// first node continue without the second's changes, and then the second returns (R20, H23,
+    /// H35).
     Parts,
-    /// The same, and the one that is back does not hear the other at first, so that it has it fenced and goes on, too.
+    /// The same, but the returning node cannot reach the other at first, so it fences the other and
+    /// continues too.
     PartsCut,
 }
 
@@ -69,13 +71,13 @@ impl Workload {
         WORKLOADS.iter().find(|(known, _)| *known == name).map(|(_, workload)| *workload)
     }
 
-    /// Whether something of it can happen in this layout.
+    /// Whether the workload is possible in this layout.
     #[must_use]
     pub fn suits(self, layout: &Layout) -> bool {
         !self.parts() || (layout.machines().len() == 2 && layout.device && !layout.store)
     }
 
-    /// Whether two histories may go on in it.
+    /// Whether the workload can produce two histories.
     #[must_use]
     pub fn parts(self) -> bool {
         matches!(self, Workload::Parts | Workload::PartsCut)
@@ -86,7 +88,7 @@ impl Workload {
         WORKLOADS.iter().find(|(_, workload)| *workload == self).map_or("calm", |(name, _)| name)
     }
 
-    /// The world at the moment from which on things may go wrong.
+    /// Runs the world up to the moment from which the search may inject faults.
     ///
     /// # Errors
     /// A layout that cannot be parsed, or one that does not come up by itself.

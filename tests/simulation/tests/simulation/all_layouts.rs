@@ -1,4 +1,4 @@
-//! The product's own rules keep every promise, on every layout; and the same seed is the same run.
+//! The product's rules keep every promise on every layout, and the same seed gives the same run.
 
 use crm_simulation::campaign::report;
 use crm_simulation::campaign::{Campaign, Runner, campaign, directed_campaign};
@@ -29,7 +29,7 @@ fn every_promise_is_kept_on_every_layout() {
     assert!(totals.is_clean(), "{}", totals.figures.coverage);
     assert!(totals.figures.moves > 10 && totals.figures.fences > 10, "{:?}", totals.figures);
     assert!(totals.figures.acknowledged > 100, "{:?}", totals.figures);
-    // I4: every run healed, and it is known how long that took.
+    // Every run recovered, and its recovery time was recorded (I4).
     assert_eq!(totals.figures.healed.values().sum::<u64>(), totals.runs);
     assert!(totals.figures.survived.values().sum::<u64>() > 0, "{:?}", totals.figures);
 }
@@ -52,7 +52,7 @@ fn groups_follow_their_needs_after_failing_checks_dead_services_and_unready_node
     }
 }
 
-/// As many voters as there may be.
+/// Seven is the largest number of voters.
 #[test]
 fn every_promise_is_kept_with_seven_voters() {
     let plan = random_plan::draw(0, catalogue::find("seven").unwrap(), None);

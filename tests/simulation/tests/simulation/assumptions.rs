@@ -1,5 +1,5 @@
-//! Each assumption carries something: with it broken, and it alone, a promise falls, and the same
-//! plans pass where it holds.
+//! Each assumption is needed: breaking that assumption alone violates a promise, and the same plans
+//! pass when the assumption holds.
 
 use crm_sim::faults::assumptions::Assumption;
 use crm_simulation::catalogue;

@@ -15,7 +15,7 @@ fn must_be_caught(name: &str) {
         panic!("{name}: none of {:?} noticed within {} seeds", broken.caught_by, broken.seeds);
     };
     println!("{name}: {} seeds, {}", caught.tried, caught.violation.invariant);
-    // Where a directed plan is the place, all that were tried pass.
+    // With a directed plan, every seed that was tried must pass under the sound rules.
     let first = if matches!(broken.place, Hunt::Directed(_)) { broken.from } else { caught.seed };
     for seed in first..=caught.seed {
         assert_eq!(
@@ -28,8 +28,8 @@ fn must_be_caught(name: &str) {
     }
 }
 
-/// A rule behind which others stand: broken together they are caught, and whichever of them holds
-/// keeps the promise on the same plan.
+/// Redundant rules are caught only when all of them are broken. Any one of them keeps the promise
+/// on the same plan.
 #[test]
 fn h7_tie_keeps_grants_is_a_redundant_safeguard() {
     let broken = Broken::find("tie-keeps-grants").unwrap();
@@ -46,8 +46,8 @@ fn h7_tie_keeps_grants_is_a_redundant_safeguard() {
     assert_eq!(broken.at(&alone, caught.seed).unwrap(), None);
 }
 
-/// R22 stands behind these rules, so their plans break it too. Breaking only R22 does no harm
-/// there.
+/// R22 is a second safeguard for these rules, so their plans break R22 too. Breaking only R22 does
+/// no harm there.
 #[test]
 fn r22_is_a_redundant_safeguard_behind_other_rules() {
     let only_r22 = Runner { broken: Some(("only R22", &[Rule::StartAwaitsReports])) };

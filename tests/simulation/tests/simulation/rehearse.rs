@@ -1,6 +1,6 @@
-//! Rehearsals of small configurations in `tests/rehearsals/*.yaml`: what each fault does to each
-//! group. `INSTA_UPDATE=always` rewrites what is expected; the difference is then read and committed. Figures
-//! are left out, so that only a change of behaviour is a difference.
+//! Runs `crm verify` on the small configurations in `tests/rehearsals/*.yaml`, and compares the
+//! effect of each fault on each group with a snapshot. `INSTA_UPDATE=always` rewrites the
+//! snapshots. They leave out the figures, so that only a change of behaviour changes them.
 
 use crm_core::types::time::Span;
 use crm_sim::rehearse::{self, End, Order, Report, Subject, Token};
@@ -25,7 +25,7 @@ fn verify(name: &str, order: &Order) -> (Subject, Report) {
     (subject, report)
 }
 
-/// What is expected to stay the same as long as the cluster behaves the same.
+/// The part of a report that stays the same as long as the cluster behaves the same.
 fn essence(report: &Report) -> String {
     let mut text = String::new();
     for row in &report.rows {
@@ -90,7 +90,7 @@ fn a_token_carries_the_measured_time() {
 fn a_pair_without_fencing_waits_with_its_data() {
     let report = is_as_written("pair-none");
     assert!(report.kept, "{}", rehearse::draw(&report));
-    // Only what holds no data may be held twice (H36).
+    // Only a group without data may run on two nodes (H36).
     assert!(report.rows.iter().any(|row| row.group == "web" && row.both_s > 0.0));
     let judged = report.rows.iter().filter(|row| row.breaks.is_none());
     assert!(judged.filter(|row| row.group == "db").all(|row| row.both_s == 0.0));
@@ -120,7 +120,7 @@ fn h36_a_pair_that_moves_data_on_silence_fails_and_shows_both_holders() {
     assert!(row.both_s > 1.0, "{row:?}");
     let worst = report.worst.iter().find(|worst| worst.failed).unwrap();
     assert!(worst.why.contains("two nodes hold db, with its data"), "{worst:?}");
-    // The token leads to the very run.
+    // The token reproduces the same run.
     let case = Token::parse(&worst.token).unwrap().case(&subject).unwrap();
     let (timeline, trial) = rehearse::replay(&subject, &case, false).unwrap();
     assert!(trial.groups[0].both > 0, "{:?}", trial.groups);

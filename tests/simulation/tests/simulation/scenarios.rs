@@ -1,5 +1,5 @@
-//! Scenarios in `tests/scenarios/*.txt`: what operators should expect to see. `INSTA_UPDATE=always` rewrites
-//! them; the difference is then read and committed.
+//! Runs the scenarios in `tests/scenarios/*.txt`, which show what operators should expect to see.
+//! `INSTA_UPDATE=always` rewrites the expected output; review the difference before committing.
 
 use crm_test_support::assert_file;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Every placement of one fault in a few workloads keeps every promise; and the search finds broken
-//! rules, those among them that drawn faults did not find.
+//! Every placement of one fault in a few workloads keeps every promise. The search also finds
+//! broken rules, including some that random faults did not find.
 
 use crm_core::rules;
 use crm_sim::faults::assumptions::Assumption;
@@ -23,7 +23,7 @@ fn search_without(
         Bounds { twists, menu: Menu::Short, states_max: STATES_MAX, lasts: None, from: 0, breaks };
     let (found, broken) = explore(workload.begin(layout, Trace::silent()).unwrap(), bounds);
     let broken = broken.map(|(path, violation)| {
-        // The path alone leads there again.
+        // Replaying the path reproduces the violation.
         let mut world = workload.begin(layout, Trace::tail()).unwrap();
         let again = replay(&mut world, &path).map(|violation| violation.invariant);
         assert_eq!(again, Some(violation.invariant), "{}", violation.detail);

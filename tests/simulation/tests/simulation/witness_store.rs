@@ -1,4 +1,5 @@
-//! R31: what the users of a witness in etcd or S3 see. The promises are checked after every event too.
+//! R31: what the users of a witness in etcd or S3 see. The promises are checked after every event
+//! too.
 
 use crm_core::data::status::{Status, Warning};
 use crm_core::data::witness_store::StoreFault;

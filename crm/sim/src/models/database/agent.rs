@@ -9,7 +9,7 @@ use crm_core::data::operation::{Action, OpOutcome, OpResult, RoleOrder};
 use crm_core::data::replication::{Data, PRIMARY, Position, STANDBY};
 
 impl World {
-    /// A call for a managed service ends: this decides its effect and its answer.
+    /// Ends a call for a managed service, and decides its effect and its result.
     pub(crate) fn database_call_ends(&mut self, seat: Seat, child: &Child, result: &mut OpResult) {
         let number = self.databases.iter().position(|database| database.key == child.key);
         let (Some(number), Some(order)) = (number, &child.roles) else { return };
@@ -67,7 +67,7 @@ impl World {
             (Data::Primary | Data::Standby, Some(log)) if !renews && copy.log.can_follow(&log) => {
                 copy.data = Data::Standby;
             }
-            // A rewind or a copy. One that is cut off leaves a ruin.
+            // A rewind or a new copy. An interrupted one leaves the data unusable.
             (_, Some(log)) => {
                 (copy.log, copy.data) = (log, Data::Rewinding);
                 if !whole {

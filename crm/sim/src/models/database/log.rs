@@ -1,6 +1,6 @@
 //! The write-ahead log of one copy: timelines that follow one another, and where the last one ends.
 
-/// Tells one timeline from every other one. Two timelines may have the same number, as in PostgreSQL.
+/// The identity of a timeline. Two timelines may have the same number, as in PostgreSQL.
 pub(crate) type Line = u32;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl Log {
         self.lines.last().copied().unwrap_or_default()
     }
 
-    /// Whether it holds what was written on that timeline up to that position.
+    /// Whether the log contains that timeline up to that position.
     pub(super) fn has(&self, line: Line, position: u64) -> bool {
         let Some(at) = self.lines.iter().position(|(own, _)| *own == line) else { return false };
         position <= self.lines.get(at + 1).map_or(self.end, |(_, next)| *next)
@@ -37,7 +37,7 @@ impl Log {
         primary.has(self.last().0, self.end)
     }
 
-    /// Its beginning, up to that position.
+    /// The beginning of the log, up to that position.
     pub(super) fn until(&self, end: u64) -> Log {
         Log { lines: self.lines.iter().copied().filter(|(_, from)| *from < end).collect(), end }
     }

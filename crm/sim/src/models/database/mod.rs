@@ -39,7 +39,7 @@ pub struct Database {
     key: Key,
     copies: SortedMap<Seat, Replica>,
     lines: Line,
-    /// How far the clients were told on each timeline that their commits are safe.
+    /// The position on each timeline up to which the clients' commits were acknowledged.
     acknowledged: SortedMap<Line, u64>,
     clone: Option<ClonedStandby>,
 }
@@ -69,12 +69,13 @@ struct Replica {
     name: String,
     /// The names for which a primary's commits wait. The setting is on the disk.
     awaits: Vec<String>,
-    /// One of them is enough.
+    /// Commits wait for any one of `awaits`, not for all.
     awaits_any: bool,
     /// The last request for a new copy that was carried out.
     renewed: Option<Stamp>,
-    /// It has not caught up since a backup was restored here; a backup was ever restored here.
+    /// The copy has not caught up since a backup was restored.
     restored: bool,
+    /// A backup was restored here at some time.
     was_restored: bool,
 }
 
@@ -101,7 +102,7 @@ impl Database {
         self.copies.iter().filter(move |(_, copy)| copy.streams && copy.follows == Some(primary))
     }
 
-    /// How far the replica has come that streams from this primary under this name.
+    /// The flushed position of the replica that streams from this primary under this name.
     fn flushed_by(&self, primary: Seat, name: &str) -> Option<u64> {
         let clone = self.clone.as_ref().filter(|it| it.follows == primary && it.name == name);
         let standby = self.standbys_of(primary).find(|(_, copy)| copy.name == name);
@@ -117,7 +118,7 @@ impl Database {
         self.acknowledged.iter().all(|(line, at)| log.has(*line, *at))
     }
 
-    /// The primary acknowledges what the standbys have that it waits for: all of them, or one.
+    /// Acknowledges the writes that the synchronous standbys have: all standbys, or any one.
     fn acknowledge(&mut self, seat: Seat) {
         let primary = &self.copies[&seat];
         let has = |name: &String| self.flushed_by(seat, name).unwrap_or(0);
@@ -211,7 +212,7 @@ impl World {
         runs && moves(primary) && moves(to) && (primary == to || !cut)
     }
 
-    /// A standby receives up to so many bytes.
+    /// Sends a standby at most `most` bytes.
     fn replicate(&mut self, number: usize, seat: Seat, most: u64) {
         let Database { copies, clone, .. } = &self.databases[number];
         let own = &copies[&seat];

@@ -35,8 +35,8 @@ impl World {
         self.figures.coverage.count("a_standby_in_sync_has_every_write", excuse);
     }
 
-    /// I8: a primary has every write that a client was told is safe. With `sync: off` a failover
-    /// may lose some.
+    /// Checks that a primary has every acknowledged write (I8). With `sync: off`, a failover may
+    /// lose some.
     fn lost_write(&self, database: &Database) -> Option<String> {
         let promised = database.service.sync != SyncMode::Off;
         let mut primaries =
@@ -53,8 +53,8 @@ impl World {
         })
     }
 
-    /// A standby that the record on the primary's disk calls in sync could take over without a
-    /// loss.
+    /// Checks that each standby that is in sync according to the record on the primary's disk could
+    /// take over without a loss.
     fn false_sync(&self, database: &Database) -> Option<String> {
         let (primary, _) = database.copies.iter().find(|(_, copy)| copy.is_primary())?;
         let record = self.machines[*primary].disk.durable().record.as_ref()?;
@@ -66,7 +66,8 @@ impl World {
             return None;
         }
         ledger.all(SyncState::InSync).find_map(|node| {
-            // No record can follow a restore at once. Such a standby must not be promoted, though.
+            // The record cannot reflect a restore at once, but a restored standby must not be
+            // promoted.
             let log = &database.copies.get(&self.seat_of(node)?).filter(|it| !it.restored)?.log;
             let lacks = !database.has_every_write(log);
             lacks.then(|| format!("record {} calls {node} in sync: {log:?}", record.stamp))
@@ -105,7 +106,7 @@ impl World {
         }
     }
 
-    /// I4: a node of a managed service that is neither its primary nor ready to take over.
+    /// Finds a node of a managed service that is neither the primary nor ready to take over (I4).
     pub(crate) fn lacking_standby(&self) -> Option<String> {
         self.databases.iter().find_map(|database| {
             let id = &database.service.id;
@@ -160,8 +161,8 @@ impl World {
 }
 
 impl Database {
-    /// The last write that a client was told is safe. With `sync: off`, a failover may have lost
-    /// writes of an earlier timeline, which no longer count.
+    /// The last acknowledged write. With `sync: off`, a failover may have lost writes of an earlier
+    /// timeline, which no longer count.
     pub fn last_acknowledged(&self) -> (Line, u64) {
         self.acknowledged.last_key_value().map(|(line, at)| (*line, *at)).unwrap_or_default()
     }

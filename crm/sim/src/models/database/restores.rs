@@ -1,5 +1,5 @@
-//! Backups as faults: one is restored into a node's data directory, or is started on another machine.
-//! The operator who has to choose after a restore is here too.
+//! Backups as faults: one is restored into a node's data directory, or is started on another
+//! machine. The operator who has to choose after a restore is here too.
 
 use super::{Database, WRITE};
 use crate::queue::Seat;
@@ -27,7 +27,8 @@ impl World {
         let end = recorded.position.0.checked_sub(1 + writes * WRITE).filter(|end| *end > 0)?;
         let copy =
             database.copies.get_mut(&seat).filter(|it| it.data == data && it.log.end > end)?;
-        // The operator does not replace the data in the instant between their check and their start.
+        // The operator does not replace the data in the instant between their check and their
+        // start.
         let mut calls = machine.agents.children().values();
         if calls.any(|call| call.key == database.key && call.action != Action::Status) {
             return None;
@@ -40,8 +41,9 @@ impl World {
         Some(())
     }
 
-    /// Starts a backup of a standby on another machine, and kills the standby so that the clone gets its slot.
-    /// The backup is from a release that stored the node's name in the data directory.
+    /// Starts a backup of a standby on another machine, and kills the standby so that the clone
+    /// gets its slot. The backup is from a release that stored the node's name in the data
+    /// directory.
     pub(crate) fn clone_database(&mut self) -> Option<()> {
         let database = self.databases.first_mut().filter(|database| database.clone.is_none())?;
         let (&seat, copy) = database.copies.iter_mut().find(|(_, copy)| copy.streams)?;

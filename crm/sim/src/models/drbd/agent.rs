@@ -19,7 +19,7 @@ pub(super) struct AgentState {
     has_disconnected: bool,
     /// The loss of the connection for which the handler was called.
     loss: u32,
-    /// Its open request, with the run of the daemon that has it.
+    /// The handler's open request, with the daemon instance that received it.
     request: Option<(RequestId, u32)>,
     next_request: Micros,
 }
@@ -78,7 +78,7 @@ impl World {
         }
     }
 
-    /// Takes the steps of a call whose time is over. Returns whether it has to go on.
+    /// Takes the steps of a call whose time is over. Returns whether the call must still wait.
     pub(crate) fn drbd_call_waits(&mut self, seat: Seat, number: u64) -> bool {
         let Some(child) = self.machines[seat].agents.children().get(&number) else { return false };
         let (key, action) = (child.key.clone(), child.action);
@@ -275,7 +275,8 @@ impl World {
         result.attributes.extend(known);
     }
 
-    /// The general model of a resource stops it, or lets it die. In all else DRBD's role decides.
+    /// The general model of resources can stop the volume or let it die. Otherwise DRBD's role
+    /// decides the resource's state.
     pub(super) fn follow_role(&mut self, at: usize, own: usize) {
         let resource = &mut self.drbd.resources[at];
         let (key, side) = (&resource.key, &mut resource.volume.sides[own]);

@@ -38,26 +38,27 @@ pub(super) struct Side {
     pub(super) is_attached: bool,
     pub(super) is_primary: bool,
     pub(super) is_suspended: bool,
-    /// Not compared with the peer's since it was attached. The agent keeps this in its history.
+    /// The copy has not been compared with the peer's since it was attached. The agent keeps this
+    /// fact in its history.
     pub(super) is_unverified: bool,
-    /// It has no fencing policy that suspends writes.
+    /// This side has no fencing policy that suspends writes.
     pub(super) is_unsafe: bool,
     pub(super) disk: Disk,
     pub(super) link: Link,
-    /// It believes that the peer's copy is outdated or inconsistent.
+    /// This side believes that the peer's copy is outdated or inconsistent.
     pub(super) peer_is_behind: bool,
-    /// It has begun a generation for a takeover, and has not been promoted since.
+    /// This side has begun a generation for a takeover, and has not been promoted since.
     pub(super) awaits_promotion: bool,
     /// Counts the losses of the connection. A handler's answer is valid only for its own.
     pub(super) losses: u32,
-    /// The number of completed writes that it has.
+    /// The number of completed writes in this copy.
     pub(super) writes: u64,
     /// A write is on the local disk, and waits for the peer.
     pub(super) has_open_write: bool,
     attachments: u32,
     resyncs: u32,
     current: u64,
-    /// The generation that it shared with the peer before it began its own.
+    /// The generation that this side shared with the peer before it began its own.
     base: Option<u64>,
     silent_for: Micros,
 }
@@ -253,7 +254,7 @@ impl Volume {
             return;
         }
         self.writers[own] = true;
-        // A copy that lacks an earlier write does not get it by a later one.
+        // A later write does not fill the gap in a copy that lacks an earlier write.
         for side in [own, 1 - own].into_iter().take(1 + usize::from(is_replicated)) {
             let writes = &mut self.sides[side].writes;
             *writes += u64::from(*writes == self.completed);

@@ -126,8 +126,8 @@ impl World {
         }
     }
 
-    /// Whether a group would serve on a machine. A check that fails on all of them is no fault of
-    /// this one.
+    /// Whether a group would serve on a machine. A check that fails on all machines does not count
+    /// against this one.
     pub(crate) fn needs_hold(&self, seat: Seat, group: &Group) -> bool {
         group.needs.iter().all(|need| {
             let is_check = self.cluster.everywhere_service(need).is_none();
@@ -195,7 +195,7 @@ impl World {
         self.machines[seat].agents.troubles.retain(|(key, _)| Some(&key.0) != id);
     }
 
-    /// Ends all of these faults. What hangs is still for the cluster to restart.
+    /// Ends all of these faults. The cluster must still restart the resources that hang.
     pub(crate) fn repair_needs(&mut self) {
         self.health.failing.clear();
         self.health.changes += 1;

@@ -23,7 +23,7 @@ pub const UNFENCED: &str = "the configuration allows a takeover without fencing"
 const EARLY: &str = "a group with `early_takeover` is judged by its completed writes";
 
 impl World {
-    /// Exempt from I1 and I3 by name: the admin chose `fencing: none` (H36).
+    /// Whether the group is exempt from I1 and I3, because the admin chose `fencing: none` (H36).
     pub(crate) fn moves_on_silence(&self, group: &Group) -> bool {
         self.cluster.fencing == Fencing::None && group.moves_on_silence()
     }
@@ -44,7 +44,7 @@ impl World {
     }
 }
 
-/// I1. Looks at resources that run or may come to run, on machines that have power.
+/// Checks I1 for the resources that run or may be starting, on the machines that have power.
 pub(super) fn a_group_runs_on_at_most_one_node(world: &mut World) {
     let mut holders: SortedMap<&GroupId, SortedSet<&NodeId>> = SortedMap::new();
     for machine in world.machines.iter().filter(|it| it.powered) {
@@ -78,7 +78,7 @@ pub(crate) fn judge_start(world: &mut World, seat: Seat, operation: &Operation) 
     let record = record.map(|seen| &*seen.record).or(machine.disk.durable().record.as_ref());
 
     let definitions = world.ghost.definitions.clone();
-    // A group that cannot take an edit on probation goes on by its previous definition.
+    // A group that cannot take an edit on probation continues under its previous definition.
     let previous = record.and_then(|it| before_failed_edit(world, it));
     let configs = record.map(|it| &it.config).into_iter().chain(previous);
     let groups = configs.filter_map(|it| definitions.config(it)?.group(&operation.group));
@@ -109,7 +109,7 @@ fn before_failed_edit<'a>(world: &'a World, record: &'a Record) -> Option<&'a Co
     records.find_map(|it| Some(&it.probation.as_ref()?.previous))
 }
 
-/// I2, as far as the daemon can know: by the results of its own calls.
+/// Checks the order of starts (I2) by what the daemon can know: the results of its own calls.
 fn resources_start_in_order(world: &mut World, seat: Seat, operation: &Operation, group: &Group) {
     let earlier = group.resources.iter().take_while(|it| it.id != operation.resource);
     let mut below = Vec::new();
@@ -125,7 +125,7 @@ fn resources_start_in_order(world: &mut World, seat: Seat, operation: &Operation
     world.ghost.started_on.insert(own, below);
 }
 
-/// I2. A stop waits for whatever was started on top of the resource, under any definition.
+/// A resource stops only after all that was started on top of it, under any definition (I2).
 pub(crate) fn resources_stop_in_reverse(world: &mut World, seat: Seat, operation: &Operation) {
     let definitions = world.ghost.definitions.clone();
     world.judges(DEFINED, None);
@@ -152,8 +152,8 @@ pub(crate) fn resources_stop_in_reverse(world: &mut World, seat: Seat, operation
     }
 }
 
-/// I3 and R10. The record must be committed in truth, and this incarnation must have been told so,
-/// or be the coordinator that committed it.
+/// The granting record must really be committed. This daemon instance must have received the commit
+/// notice, or be the coordinator that committed the record (I3, R10).
 fn nothing_starts_without_a_committed_grant(
     world: &mut World,
     seat: Seat,

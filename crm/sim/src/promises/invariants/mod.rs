@@ -1,6 +1,6 @@
 //! The invariants, as functions whose names state them. They check the model's true state and what
-//! nodes send and do, never what a node believes. `crate::promises::observe` calls those that belong to one
-//! moment; `check` runs after every event.
+//! nodes send and do, never what a node believes. `crate::promises::observe` calls those that
+//! belong to one moment; `check` runs after every event.
 
 pub mod groups;
 
@@ -80,8 +80,9 @@ impl World {
     }
 }
 
-/// R8. `decisive` over what was on the disks in truth: more than half of both voter sets, or half
-/// and every other voter of it switched off on behalf of this node.
+/// A commit needs a quorum of the disks that really have the record (R8). In each of the two voter
+/// sets, that is more than half, or half if all other voters were switched off on behalf of this
+/// node.
 pub(crate) fn a_commit_is_decisive(
     world: &mut World,
     seat: Seat,
@@ -151,9 +152,9 @@ pub(crate) fn a_committed_change_is_in_every_later_committed_record(
     }
 }
 
-/// H23, R16: whom a word called dead goes on by its own history only while it has not learnt that
-/// another went on, in this run or from its own disk. From then on there are two, of which one is a
-/// person's choice to give up.
+/// A node that was confirmed as dead may continue its own history only until it learns that another
+/// node has continued, in this daemon instance or from its disk. From then on, an operator must
+/// choose which history to give up (H23, R16).
 pub(crate) fn who_knows_that_another_went_on_does_not(world: &mut World, seat: Seat, stamp: Stamp) {
     let Some(lost) = &mut world.ghost.lost else { return };
     let went_on = world.ghost.committed.keys().any(|known| known.epoch >= lost.until);
@@ -171,7 +172,7 @@ pub(crate) fn who_knows_that_another_went_on_does_not(world: &mut World, seat: S
     world.blame("who_knows_that_another_went_on_does_not", detail);
 }
 
-/// H35: a record that this store knows to be committed is in the past of what replaces it.
+/// A record that this store knows as committed is an ancestor of the record that replaces it (H35).
 pub(crate) fn parted_histories_are_never_merged(world: &mut World, seat: Seat, record: &Record) {
     let Some(known) = world.machines[seat].disk.durable().committed else { return };
     if world.ghost.lost.is_none() {
@@ -203,9 +204,9 @@ fn lacks_only_a_shutdown(world: &World, seat: Seat, newer: &Record) -> bool {
     })
 }
 
-/// I5, in the operator's terms: what was answered `done` stays until somebody asks otherwise.
+/// A command that was answered with `done` stays in effect until another command undoes it (I5).
 pub(crate) fn an_acknowledged_change_stays(world: &mut World) {
-    // A group or node that was taken out of the configuration takes what was wanted of it along.
+    // Removing a group or a node from the configuration also removes the intents about it.
     let Some((newest, _)) = world.newest_committed() else { return };
     let records = &world.ghost.records;
     for (key, promise) in &mut world.ghost.promises {
@@ -216,7 +217,7 @@ pub(crate) fn an_acknowledged_change_stays(world: &mut World) {
         let named = format!("\n  {name}:");
         let mut later = records.range(*since..=newest.max(*since));
         if !later.all(|(_, seen)| seen.record.config.text.contains(&named)) {
-            // What is still under way may come true when the group is back.
+            // A command that is still open may take effect when the group is back.
             promise.acknowledged = None;
         }
     }
@@ -253,7 +254,7 @@ fn intent(record: &Record, key: &str) -> Option<bool> {
     })
 }
 
-/// I6.
+/// Each epoch has at most one coordinator (I6).
 pub(crate) fn one_coordinator_per_epoch(
     world: &mut World,
     seat: Seat,
@@ -275,14 +276,14 @@ pub(crate) fn one_coordinator_per_epoch(
     }
 }
 
-/// H30: a node that is cut off from a majority of three or more does not end the healthy side's
-/// machines.
+/// A node that is cut off from the majority of three or more voters does not power off the machines
+/// of the healthy side (H30).
 pub(crate) fn a_minority_fences_nobody(world: &mut World, by: Seat, target: Seat) {
-    // A node that does not vote yet decides nothing, and a founder alone, or one of two, is no
+    // A node that does not vote yet decides nothing. A lone founder, or one node of two, is no
     // minority.
     let record = world.newest_committed().map(|(_, record)| record.clone());
     let Some(record) = record.filter(|record| record.voters.len() >= 3) else { return };
-    // A configuration may let fewer vote than there are machines.
+    // A configuration may have fewer voters than machines.
     let all = record.voters.len();
     // The rule limits what a coordinator concludes from silence, and not what an operator orders.
     let excuse = world.is_fencing_ordered(target).then_some("an operator has run `crm fence`");
@@ -301,8 +302,8 @@ pub(crate) fn a_minority_fences_nobody(world: &mut World, by: Seat, target: Seat
     let half_of = |voters: &SortedMap<NodeId, StoreId>| {
         voters.keys().filter(|voter| near.contains(*voter)).count() * 2 >= voters.len()
     };
-    // The coordinator may have committed a record with fewer voters, and told it to no node yet: a
-    // node that counts as dead until it is heard again is given no authority.
+    // The coordinator may have committed a record with fewer voters, and not yet announced the
+    // commit: a node that counts as dead gets no authority until it is reachable again.
     let own = world.machines[by].disk.durable().record.as_ref();
     let fewer_vote = own.is_some_and(|own| {
         own.stamp > record.stamp && half_of(&own.voters) && half_of(&own.old_voters)
@@ -317,15 +318,15 @@ pub(crate) fn a_minority_fences_nobody(world: &mut World, by: Seat, target: Seat
     }
 }
 
-/// I9: a packet without the key, of another cluster, or damaged on its way.
+/// No node accepts a packet that lacks the key, belongs to another cluster or is damaged (I9).
 pub(crate) fn no_forged_packet_is_opened(world: &mut World, datagram: &Datagram) {
     let node = world.machines[datagram.to].id.clone();
     let what = if datagram.damaged { "damaged" } else { "forged" };
     world.blame("no_forged_packet_is_opened", format!("{node} opened a {what} datagram"));
 }
 
-/// I9: a packet seen before, or recorded before a restart, changes nothing but the counters of
-/// its link, and makes the node say nothing but what introduces it.
+/// A repeated packet, or one recorded before a restart, changes only the counters of its link. The
+/// node answers at most by introducing itself (I9).
 pub(crate) fn no_replayed_packet_changes_state(
     world: &mut World,
     seat: Seat,
@@ -363,17 +364,17 @@ pub(crate) fn no_replayed_packet_changes_state(
     world.blame("no_replayed_packet_changes_state", detail);
 }
 
-/// AS1.
+/// A node sends nothing after a write has failed (AS1).
 pub(crate) fn nothing_is_said_after_a_failed_write(world: &mut World, seat: Seat, output: &Output) {
     world.judges("nothing_is_said_after_a_failed_write", None);
-    // A watchdog that is disarmed says nothing to anybody.
+    // Disarming the watchdog is no message to another node.
     if !matches!(output, Output::Halt { .. } | Output::Event(_) | Output::Watchdog(_)) {
         let detail = format!("{} after a failed write: {output:?}", world.machines[seat].id);
         world.blame("nothing_is_said_after_a_failed_write", detail);
     }
 }
 
-/// I10.
+/// The size of a node's state is bounded (I10).
 pub(crate) fn memory_is_bounded(world: &mut World) {
     const NAME: &str = "memory_is_bounded";
     world.judges(NAME, None);
@@ -401,7 +402,7 @@ pub(crate) fn memory_is_bounded(world: &mut World) {
     }
 }
 
-/// H21: what a machine ever told others.
+/// A machine never sends a lower epoch than it has sent before (H21).
 pub(crate) fn epochs_never_go_back(
     world: &mut World,
     seat: Seat,

@@ -1,13 +1,12 @@
-//! H7, R12: no authority for a later daemon instance of a node while a proof of its death is acted
-//! on.
+//! A restarted node gets no authority while the cluster acts on the proof of its death (H7, R12).
 
 use crate::directed::driver::{Driver, FOR_LONG, committed, leader, on_disk};
 use crm_sim::clock::{MILLI, SECOND};
 use crm_sim::faults::{Kind, Wish};
 
-/// While a record is under way, slow disks keeping it from being committed, the owner of a group is
-/// proved dead and back at once. It persists that record, and its lease is renewed. The record is
-/// committed, and the next one gives the group away: the coordinator's own disk takes a while.
+/// Slow disks delay the commit of a record. Meanwhile the owner of a group is proved dead and boots
+/// at once. The owner stores that record, and its lease is renewed. The record is committed, and
+/// the next record gives the group away while the coordinator's own disk is slow.
 pub(in crate::directed) fn back_too_soon(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;
@@ -36,9 +35,9 @@ pub(in crate::directed) fn back_too_soon(driver: &mut Driver) -> Option<()> {
     driver.waits(9 * SECOND)
 }
 
-/// The owner of a group is cut off together with the coordinator. The others elect one of their own,
-/// which has the owner proved dead and gives the group away. The owner is back at once, beside the
-/// old coordinator, whose lease still holds.
+/// The owner of a group is cut off together with the coordinator. The other nodes elect a new
+/// coordinator, which proves the owner dead and gives the group away. The owner boots at once, and
+/// reaches only the old coordinator, whose lease is still valid.
 pub(in crate::directed) fn back_beside_the_deposed(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let deposed = leader(&driver.world)?;

@@ -1,12 +1,13 @@
-//! Two histories: H1, H4.
+//! Plans that try to fork the record's history (H1, H4).
 
 use crate::directed::driver::{Driver, FOR_LONG, committed, leader, on_disk};
 use crm_sim::clock::{MILLI, SECOND};
 use crm_sim::faults::{Kind, Wish};
 
-/// H1: a version alone does not order records. The coordinator is cut off and writes one more record, on its own disk only. Another is elected
-/// and writes its first record, of the same version, to a majority, but does not hear so. The first
-/// one is back, stands, and is shown that record. Then the second hears that its own was accepted.
+/// A version alone does not order records (H1). The coordinator is cut off, and writes one more
+/// record to its own disk only. A second node is elected and writes its first record, with the same
+/// version, to a majority, but the acknowledgements are delayed. The first node returns, stands for
+/// election, and is shown that record. Then the second node receives the acknowledgements.
 pub(in crate::directed) fn same_version(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let first = leader(&driver.world)?;
@@ -30,8 +31,8 @@ pub(in crate::directed) fn same_version(driver: &mut Driver) -> Option<()> {
     driver.waits(SECOND)
 }
 
-/// H4: two and two of four do not hear one another for longer than T_out. Neither half may go on:
-/// that a silent node has stopped does not say that it does not elect itself.
+/// Four nodes are split into two pairs for longer than T_out (H4). Neither half may continue: a
+/// silent node has stopped its groups, but may still elect itself.
 pub(in crate::directed) fn halves(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let first = leader(&driver.world)?;

@@ -1,13 +1,13 @@
-//! H9: from when silence is counted, and a chain of leases that is no longer than one.
+//! When the watchdog wait begins, and why a chain of leases lasts no longer than one lease (H9).
 
 use crate::directed::driver::{Driver, holds, leader};
 use crm_sim::clock::SECOND;
 use crm_sim::faults::Kind;
 use crm_sim::models::network::Sort;
 
-/// The coordinator and a follower that runs a group are cut off from three of five. The three elect
-/// another coordinator, which counts the follower out T_out after its election. Meanwhile the first
-/// coordinator renews the follower's lease, until its own has ended.
+/// The coordinator and a follower that runs a group are cut off from the other three of five nodes.
+/// The three elect a new coordinator, which considers the follower dead T_out after the election.
+/// Meanwhile the first coordinator renews the follower's lease, until its own lease has ended.
 pub(in crate::directed) fn chain(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let first = leader(&driver.world)?;
@@ -23,9 +23,10 @@ pub(in crate::directed) fn chain(driver: &mut Driver) -> Option<()> {
     driver.waits(2 * SECOND)
 }
 
-/// One of three does not hear the owner of a group for longer than T_out, while the coordinator hears
-/// both and renews the owner's lease. Then the coordinator's daemon restarts, and the first is
-/// elected: T_out begins now, and not when it last heard the owner.
+/// One of three nodes receives nothing from the owner of a group for longer than T_out, while the
+/// coordinator reaches both and renews the owner's lease. Then the coordinator's daemon restarts,
+/// and the first node is elected. T_out must begin at that election, and not at the owner's last
+/// heartbeat.
 pub(in crate::directed) fn long_silence(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;
@@ -39,7 +40,7 @@ pub(in crate::directed) fn long_silence(driver: &mut Driver) -> Option<()> {
     }
     driver.parts(&[next], &[silent]);
     driver.waits(16 * SECOND)?;
-    // Nobody else is elected.
+    // Prevent the election of any other node.
     driver.loses(next, coordinator, Sort::PreVoteReply);
     driver.loses(silent, coordinator, Sort::PreVoteReply);
     driver.loses(coordinator, silent, Sort::PreVoteReply);

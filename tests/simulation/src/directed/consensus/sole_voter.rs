@@ -6,13 +6,14 @@ use crm_sim::faults::{Kind, Wish};
 use crm_sim::models::fence::Device;
 use crm_sim::queue::{Happening, Seat};
 
-/// One of two leaves in order, and so without a vote; the other one loses its power. The first is back, and an operator says
-/// of the other what is true: it is dead. Then that one is back as well, behind a cut link, and alone votes in its record.
-/// The device of the first does not answer.
+/// The first node of a pair leaves in order, and so loses its vote. The second node loses power.
+/// The first node returns, and an operator rightly confirms the second as dead. Then the second
+/// node returns too, behind a cut link, and is the only voter of its own record. The first node's
+/// fencing device does not answer.
 pub(in crate::directed) fn back_alone(driver: &mut Driver) -> Option<()> {
     let (first, last, leave) = one_leaves(driver)?;
     driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
-    // The node that has seen less does not go on: this operator accepts no loss.
+    // This operator accepts no loss, and does not let the node with the older record continue.
     if on_disk(&driver.world, last) > on_disk(&driver.world, first) {
         return None;
     }
@@ -28,13 +29,13 @@ pub(in crate::directed) fn back_alone(driver: &mut Driver) -> Option<()> {
     driver.waits(20 * SECOND)
 }
 
-/// One of two leaves in order, the other one changes things alone and loses its power. The first is
-/// back, and an operator lets it go on without that. Then the other is back, too: what each has is
-/// no part of the other's history. In the end the operator follows the advice: its state directory
-/// is emptied, and it joins anew.
+/// The first node of a pair leaves in order. The second node commits changes alone, and loses
+/// power. The first node returns, and an operator lets it continue without those changes. Then the
+/// second node returns too, and the two histories have diverged. In the end the operator follows
+/// the advice: empty the second node's state directory, and join the node again.
 pub(in crate::directed) fn parted(driver: &mut Driver) -> Option<()> {
     let (first, last, leave) = one_leaves(driver)?;
-    // Of the last change before a power cut its disk does not say yet that it was committed.
+    // The disk does not yet show the last change before a power cut as committed.
     for wish in [Wish::Standby { node: first }, Wish::Online { node: first }] {
         let before = on_disk(&driver.world, last);
         driver.asks(last, wish)?;
@@ -52,8 +53,9 @@ pub(in crate::directed) fn parted(driver: &mut Driver) -> Option<()> {
     joins_anew(driver, last)
 }
 
-/// Both have gone on, one runs everything and the other one is back behind a cut link. The link recovers as the daemon of the
-/// first has just restarted: it runs, and obeys nothing yet.
+/// Both nodes have continued alone. One runs every group, and the other is back behind a cut link.
+/// The link recovers just after the first node's daemon has restarted, and before that daemon has
+/// applied a record.
 pub(in crate::directed) fn beside_a_restart(driver: &mut Driver) -> Option<()> {
     let (_, last, cut) = both_went_on(driver)?;
     let back = driver.about(100 * MILLI);
@@ -65,8 +67,9 @@ pub(in crate::directed) fn beside_a_restart(driver: &mut Driver) -> Option<()> {
     joins_anew(driver, last)
 }
 
-/// The same, and the link recovers for no longer than it takes the one that runs to hear of the other's epoch, and to be elected
-/// above it. The other one, which has not heard of that, has it fenced and is elected, too.
+/// The same, but the link recovers only briefly: the running node learns the other's epoch, and is
+/// elected above that epoch. The other node misses the election, fences the running node, and is
+/// elected too.
 pub(in crate::directed) fn one_epoch_each(driver: &mut Driver) -> Option<()> {
     let (first, last, cut) = both_went_on(driver)?;
     driver.repairs(cut);
@@ -82,9 +85,9 @@ pub(in crate::directed) fn one_epoch_each(driver: &mut Driver) -> Option<()> {
     joins_anew(driver, given_up)
 }
 
-/// As in [`parted`], but the one that is back is behind a cut link, has the other one fenced, and
-/// runs everything by its own history. Returns the node that was fenced and is back, the node that
-/// runs, and the cut.
+/// As in [`parted`], but the returning node is behind a cut link, fences the other node, and runs
+/// every group by its own history. Returns the node that was fenced and is back, the running node,
+/// and the cut.
 fn both_went_on(driver: &mut Driver) -> Option<(Seat, Seat, usize)> {
     let (first, last, leave) = one_leaves(driver)?;
     driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
@@ -100,14 +103,14 @@ fn both_went_on(driver: &mut Driver) -> Option<(Seat, Seat, usize)> {
     Some((first, last, cut))
 }
 
-/// What the operator is told to do with the node whose changes are given up.
+/// Follows the advice for a node whose changes are given up: empties its store, and joins again.
 fn joins_anew(driver: &mut Driver, seat: Seat) -> Option<()> {
     driver.strikes(Kind::EmptyDisk { seat }, 4 * SECOND);
     driver.waits(20 * SECOND)
 }
 
-/// Returns the node that left, the node that stayed and alone votes, and the fault that ends when
-/// the first is back.
+/// Returns the node that left, the node that stayed and is the only voter, and the fault whose end
+/// brings the first node back.
 fn one_leaves(driver: &mut Driver) -> Option<(Seat, Seat, usize)> {
     driver.settles()?;
     let seats = driver.others(&[]);

@@ -15,32 +15,33 @@ use crm_sim::trace::Trace;
 use crm_sim::world::World;
 use std::fmt;
 
-/// What devices were measured to take: a switch in software, a board that presses the power button.
+/// The range of the measured power-off times: from a software switch to a BMC that presses the
+/// power button.
 const ACTS: (Micros, Micros) = (5 * MILLI, 6 * SECOND);
-/// In truth, in thousandths of that.
+/// The true power-off time, in thousandths of the measured time.
 const PACE: (u64, u64) = (100, 3000);
-/// Longest until a cut is decided, and what ran runs again.
+/// The time within which a cut must be decided, and the groups must run again.
 const DECIDED: Micros = 200 * SECOND;
-/// Failures that are named.
+/// The number of failures that the summary names.
 const NAMED_MAX: usize = 5;
 
-/// Many cuts, a few hundred from each beginning.
+/// A series of cuts. A few hundred of them start from the same running cluster, a *beginning*.
 #[derive(Clone, Copy, Debug)]
 pub struct Cuts {
     pace: (u64, u64),
 }
 
-/// What became of them.
+/// The results of the cuts.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
     pub cuts: u64,
-    /// Neither machine was left.
+    /// The cuts after which both machines were off.
     pub both_off: u64,
-    /// Neither was switched off in time, or what ran does not run again.
+    /// The cuts after which neither machine was switched off in time, or a group stayed down.
     pub undecided: u64,
     /// Promises that broke.
     pub broken: SortedMap<&'static str, u64>,
-    /// Beginning and number of the first that went wrong.
+    /// The beginning and the number of the first cuts that went wrong.
     pub named: Vec<String>,
     /// Until everything ran again, for each cut.
     took: Vec<Micros>,
@@ -49,13 +50,13 @@ pub struct Tally {
 impl Cuts {
     pub const OF_ONE_BEGINNING: u64 = 250;
 
-    /// Devices that take so many times as long as was measured, or 0.1 to 3 times.
+    /// The devices take `slower` times as long as was measured, or by default 0.1 to 3 times.
     #[must_use]
     pub fn new(slower: Option<u64>) -> Cuts {
         Cuts { pace: slower.map_or(PACE, |times| (times * 1000, times * 1000)) }
     }
 
-    /// Lets a cluster come up, and cuts it in so many ways.
+    /// Starts a cluster, and cuts many copies of it in different ways.
     ///
     /// # Errors
     /// A layout that cannot be parsed.
@@ -160,10 +161,10 @@ pub(in crate::directed) fn cut(driver: &mut Driver) -> Option<()> {
     decided
 }
 
-/// Everything runs somewhere, and the record says how long the devices take.
+/// Waits until every group runs, and the record has the devices' power-off time.
 fn prepare(driver: &mut Driver, (least, most): (u64, u64)) -> Option<()> {
     for machine in &mut driver.world.machines {
-        // Beside the first release nothing is measured.
+        // A cluster with a node of the first release measures nothing.
         (machine.former, machine.was_former) = (false, false);
     }
     let acts = driver.dice.spread(ACTS.0, ACTS.1);
@@ -176,12 +177,14 @@ fn prepare(driver: &mut Driver, (least, most): (u64, u64)) -> Option<()> {
     driver.waits(SECOND)?;
     let (_, record) = driver.world.newest_committed()?;
     let (wait, bound) = (record.tie_wait, driver.world.cluster.fencing.worst_case());
-    // For a device that is nearly as slow as its timeout the record names no wait: the longest one stays.
+    // If a device is nearly as slow as its timeout, the record names no wait, and the longest wait
+    // stays in force.
     let fits = wait.now.0 >= 3 * acts || (wait.now.0 == 0 && 8 * acts > bound.0);
     (wait.now == wait.before && wait.now <= bound && fits).then_some(())
 }
 
-/// Cuts at any moment, often one way first, and goes on until that is decided.
+/// Cuts the links at a random moment, often in one direction first, and runs until the tie is
+/// decided.
 fn strikes(driver: &mut Driver) -> Option<()> {
     let at = driver.world.now + driver.dice.below(500 * MILLI);
     driver.world.run_until(at).is_none().then_some(())?;
@@ -202,7 +205,8 @@ fn ended(world: &World) -> SortedSet<Seat> {
     requests.filter(|request| request.ended).map(|request| request.target).collect()
 }
 
-/// Both are off; or one is, the other runs everything, and no device has anything left to do.
+/// Whether both machines are off, or else one is off, the other runs every group, and no device has
+/// an open request.
 fn is_decided(world: &World) -> bool {
     let ended = ended(world);
     let Some(dead) = ended.first() else { return false };

@@ -7,9 +7,10 @@ use crm_sim::models::fence::Device;
 use crm_sim::models::network::Sort;
 use crm_sim::queue::Happening;
 
-/// H5: a proof says nothing in another epoch. The coordinator, which runs nothing, has a node proved dead and is then cut off. That node boots,
-/// elects another coordinator together with the third one, and is given a group. The first one is
-/// back and follows; then the second dies, and the first leads again.
+/// A proof is invalid in another epoch (H5). The first coordinator, which runs nothing, proves a
+/// node dead and is then cut off. The dead node boots, elects a second coordinator together with
+/// the third node, and is given a group. The first coordinator returns as a follower. Then the
+/// second coordinator dies, and the first is elected again.
 pub(in crate::directed) fn old_proof(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let first = leader(&driver.world)?;
@@ -19,7 +20,7 @@ pub(in crate::directed) fn old_proof(driver: &mut Driver) -> Option<()> {
     let dead = driver.one_of(&others)?;
     let third = *driver.others(&[first, dead]).first()?;
     driver.strikes(Kind::Crash { seat: dead }, FOR_LONG);
-    // Its groups are moved on the same proof, or the operator asks for one.
+    // The dead node's groups need the proof, or else the operator asks for one.
     let _ = driver.asks(first, Wish::Fence { node: dead });
     driver.until(60 * SECOND, |world| {
         let proved = world.devices.requests.values().any(|r| r.target == dead && r.reported);
@@ -37,7 +38,7 @@ pub(in crate::directed) fn old_proof(driver: &mut Driver) -> Option<()> {
     driver.until(60 * SECOND, |world| holds(world, dead, 0) && !holds(world, third, 0))?;
     driver.repairs(cut);
     driver.waits(4 * SECOND)?;
-    // Whoever else might be elected is not answered.
+    // Drop the replies to any other candidate.
     driver.loses(first, dead, Sort::PreVoteReply);
     driver.strikes(Kind::Crash { seat: third }, FOR_LONG);
     let led = committed(&driver.world).epoch;
@@ -45,8 +46,9 @@ pub(in crate::directed) fn old_proof(driver: &mut Driver) -> Option<()> {
     driver.waits(5 * SECOND)
 }
 
-/// H7: the coordinator of two, which runs the group, dies. The other proves it dead, is elected, and
-/// writes its first record on a slow disk; by then the dead one is back, and reads along.
+/// The coordinator of a pair runs the group, and dies (H7). The other node proves it dead, is
+/// elected, and writes its first record to a slow disk. By then the dead node is back, and receives
+/// that record.
 pub(in crate::directed) fn tie_winner(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let loser = leader(&driver.world)?;
@@ -61,15 +63,15 @@ pub(in crate::directed) fn tie_winner(driver: &mut Driver) -> Option<()> {
     let slowness = driver.about(SECOND);
     driver.strikes(Kind::SlowDisk { seat: winner, slowness }, FOR_LONG);
     driver.until(9 * SECOND, |world| leader(world) == Some(winner))?;
-    // It would be elected while the winner's first record is under way.
+    // Otherwise the loser would be elected while the winner's first record is under way.
     driver.loses(winner, loser, Sort::PreVoteReply);
     driver.world.queue.push(driver.world.now, Happening::PowerOn { seat: loser });
     driver.until(9 * SECOND, |world| on_disk(world, winner).epoch > before)?;
     driver.waits(7 * SECOND)
 }
 
-/// H11: one of three dies and is proved dead, then another, of which no proof can be had. The first
-/// is back: two of three are a majority, and go on.
+/// One of three nodes dies and is proved dead. Then a second node dies, whose death cannot be
+/// proved. The first node returns. Two of three are a majority, and must continue (H11).
 pub(in crate::directed) fn two_of_three(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let lost = leader(&driver.world)?;

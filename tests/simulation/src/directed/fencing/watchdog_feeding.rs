@@ -1,4 +1,4 @@
-//! H16, H17: what a node without a lease may not do for its watchdog.
+//! When a node without a lease must not feed its watchdog (H16, H17).
 
 use crate::directed::driver::{Driver, FOR_LONG, owner};
 use crm_core::data::operation::Action;
@@ -16,8 +16,9 @@ fn cut_off(driver: &mut Driver) -> Option<Seat> {
     Some(seat)
 }
 
-/// H16: its daemon dies and is started again. What runs is kept; the new run has no lease, and must
-/// not feed the watchdog, or the group runs on while the others take it.
+/// The owner's daemon dies and is restarted, and its resources keep running. The new daemon
+/// instance has no lease, and must not feed the watchdog. Otherwise the group would still run when
+/// the other nodes take it over (H16).
 pub(in crate::directed) fn restart_cut_off(driver: &mut Driver) -> Option<()> {
     let seat = cut_off(driver)?;
     driver.waits(SECOND / 2)?;
@@ -26,7 +27,8 @@ pub(in crate::directed) fn restart_cut_off(driver: &mut Driver) -> Option<()> {
     driver.waits(20 * SECOND)
 }
 
-/// H17: its stops hang. S after the end of its lease it must not feed the watchdog any more.
+/// The owner's stops hang. The owner must stop feeding the watchdog when the stop margin (S) has
+/// passed after the end of its lease (H17).
 pub(in crate::directed) fn stops_that_hang(driver: &mut Driver) -> Option<()> {
     let seat = cut_off(driver)?;
     let mood = Mood { hang_per_mille: 1_000, only: Some(Action::Stop), ..Mood::default() };

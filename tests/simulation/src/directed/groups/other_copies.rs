@@ -7,8 +7,8 @@ use crm_sim::faults::Kind;
 use crm_sim::models::agents::Mood;
 use crm_sim::queue::Happening;
 
-/// Both machines lose power. The one that does not own the first group boots first, starts the group
-/// before its daemon runs, and is slow to stop it. Then the owner boots.
+/// Both machines lose power. The one that does not own the first group boots first, starts the
+/// group before its daemon runs, and is slow to stop it. Then the owner boots.
 pub(in crate::directed) fn copy_at_boot(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let owner = owner(&driver.world, 0)?;

@@ -7,8 +7,8 @@ use crm_sim::faults::{Kind, Wish};
 use crm_sim::models::agents::Mood;
 use crm_sim::models::network::Sort;
 
-/// A node is given a group and starts it, but its reports are lost: the coordinator knows the last
-/// one, which says that the group is stopped there. Then the group is to move on.
+/// A node is given a group and starts it, but the node's reports are lost. The last report that the
+/// coordinator has received shows the group as stopped. Then the group is moved again.
 pub(in crate::directed) fn lost_reports(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;

@@ -162,7 +162,7 @@ fn repair_after(
     Some(())
 }
 
-/// Returns whether it was a pause, and not an outage of the network.
+/// Injects a pause or an outage of the network. Returns whether it was a pause.
 fn disturb(driver: &mut Driver, lasts: Micros) -> Option<bool> {
     let seat = driver.dice.index(driver.world.machines.len());
     let (all, others) = (driver.others(&[]), driver.others(&[seat]));

@@ -62,8 +62,8 @@ pub(in crate::directed) fn sweep_leave(driver: &mut Driver) -> Option<()> {
     recovers(driver)
 }
 
-/// Each group and service restarts in place, and each owner hands its groups over. After each step of
-/// those stops and starts, the daemon that took it crashes.
+/// Each group and service restarts in place, and each owner hands its groups over. After each step
+/// of those stops and starts, the daemon that took it crashes.
 pub(in crate::directed) fn sweep_calls(driver: &mut Driver) -> Option<()> {
     driver.world.draws_anew(&driver.dice.fork("world"));
     driver.settles()?;

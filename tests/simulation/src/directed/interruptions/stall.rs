@@ -6,10 +6,10 @@ use crm_sim::clock::{MILLI, SECOND};
 use crm_sim::faults::{Kind, Wish};
 use crm_sim::models::network::Sort;
 
-/// A node has written the record that grants it a group when its machine stands still; the notice
-/// that it is committed waits in its socket. The others count the node out and take the group. Then
-/// it goes on, and by its own clock hardly more than a second is over: AS2 does not hold. It must
-/// not start the group on a lease that, by that clock, still lasts.
+/// A node's machine is paused after the node has written the record that grants it a group. The
+/// commit notice waits in its socket. The other nodes consider the node dead, and take the group
+/// over. Then the machine resumes, and its clock has advanced by hardly more than a second, which
+/// breaks AS2. The node must not start the group, although its lease still seems valid.
 pub(in crate::directed) fn slow_wake(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;
@@ -17,7 +17,7 @@ pub(in crate::directed) fn slow_wake(driver: &mut Driver) -> Option<()> {
     let candidates = driver.others(&[coordinator, from]);
     let sleeper = driver.one_of(&candidates)?;
     let third = *driver.others(&[coordinator, sleeper]).first()?;
-    // What ran there would go on when it wakes, whatever crm does.
+    // A group that already runs there would continue after the pause, whatever crm does.
     if owner(&driver.world, 1) == Some(sleeper) {
         driver.brings(1, third)?;
     }
@@ -31,7 +31,7 @@ pub(in crate::directed) fn slow_wake(driver: &mut Driver) -> Option<()> {
         let newest = world.ghost.records.last_key_value();
         newest.is_some_and(|(_, seen)| seen.record.owner(&group) == Some(&name))
     })?;
-    // So that the record is not committed before the sleeper has it.
+    // Slow disks delay the commit until the sleeper has the record.
     let slowness = driver.about(400 * MILLI);
     let slow = driver.strikes(Kind::SlowDisk { seat: third, slowness }, FOR_LONG);
     driver.until(SECOND, |world| {
@@ -49,8 +49,9 @@ pub(in crate::directed) fn slow_wake(driver: &mut Driver) -> Option<()> {
     driver.waits(2 * SECOND)
 }
 
-/// AS1: the coordinator's disk neither writes nor fails, its heartbeats go on, and an operator wants a group away
-/// from there. The two others are a majority: they must not wait for who can commit nothing.
+/// The coordinator's disk hangs while its heartbeats continue, and an operator moves a group away
+/// from that node (AS1). The two other nodes are a majority, and must not wait for a coordinator
+/// that cannot commit.
 pub(in crate::directed) fn hanging_disk(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;

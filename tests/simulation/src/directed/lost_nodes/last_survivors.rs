@@ -23,7 +23,7 @@ pub(in crate::directed) fn follow_advice(driver: &mut Driver) -> Option<()> {
     let device_faults = lose(driver, survivor, &lost)?;
     recover(driver, survivor, &lost)?;
 
-    // They return while the survivor runs, or while it has just booted too.
+    // The lost machines return while the survivor runs, or just after the survivor has booted too.
     if driver.dice.chance(400) {
         driver.strikes(Kind::Crash { seat: survivor }, 2 * SECOND);
         driver.until(90 * SECOND, |world| world.machines[survivor].daemon.is_some())?;
@@ -46,7 +46,8 @@ pub(in crate::directed) fn follow_advice(driver: &mut Driver) -> Option<()> {
     Some(())
 }
 
-/// The machines lose their power, and some of their fencing devices too. Returns the faults of those.
+/// Cuts the power of the machines, and of some of their fencing devices. Returns the devices'
+/// faults.
 fn lose(driver: &mut Driver, survivor: Seat, lost: &[Seat]) -> Option<Vec<usize>> {
     // A database must not lose commits here, because only the operator could accept that.
     let may_lose_changes = driver.world.cluster.managed().next().is_none();
@@ -93,7 +94,7 @@ fn recover(driver: &mut Driver, survivor: Seat, lost: &[Seat]) -> Option<()> {
         if all_run(&driver.world) {
             return Some(());
         }
-        // A watchdog may be resetting it.
+        // A watchdog may be resetting the survivor.
         let Some(status) = status(&driver.world, survivor) else { continue };
         advice = advised(&status);
         for (node, command) in advice.iter().filter_map(|line| confirmation(line)) {

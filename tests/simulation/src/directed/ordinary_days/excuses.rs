@@ -20,7 +20,7 @@ pub(super) enum Excuse {
     NoProofOfDeath {
         silent: Seat,
     },
-    /// It was shut down or has not been seen yet, and its BMC does not report that it is off.
+    /// The peer was shut down or has not been seen yet, and its BMC does not report it as off.
     MayBeBooting {
         silent: Seat,
     },
@@ -28,7 +28,7 @@ pub(super) enum Excuse {
     MayHaveBeenPromoted,
     /// A node has booted, and its DRBD has not met the peer since. The peer has no stale mark.
     DrbdHasNotCompared,
-    /// The resync ended, and its source went before its daemon could confirm that.
+    /// The resync ended, and its source went down before the daemon could confirm the end.
     ResyncEndedUnseen,
     OtherStandbyMayHaveMore,
     WorkMayGoOn {

@@ -145,7 +145,7 @@ fn is_written(scene: &Scene) -> bool {
     scene.nodes.iter().any(|node| node.copy.is_some_and(|copy| copy.is_written))
 }
 
-/// A node with a watchdog must stop when it does not hear a majority, which might take over.
+/// A node with a watchdog must stop when it loses contact with the majority, which might take over.
 fn lost_lease(world: &World, scene: &Scene) -> Option<Excuse> {
     let was_away = |it: &&super::scene::Node| !it.is_present || world.now < it.came_at + DECISION;
     let has_lost_majority = 2 * scene.nodes.iter().filter(was_away).count() > scene.nodes.len();

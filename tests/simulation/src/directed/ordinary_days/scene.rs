@@ -1,4 +1,5 @@
-//! What is true of the machines and their copies, and since when. Nothing here asks a daemon.
+//! The true state of the machines and their copies, and the time of each change. Nothing here asks
+//! a daemon.
 
 use super::machines::State;
 use crm_core::model::SyncMode;
@@ -26,37 +27,37 @@ pub(super) struct Scene {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Node {
-    /// Its daemon runs, or is being reloaded.
+    /// The node's daemon runs, or is being reloaded.
     pub(super) is_present: bool,
     is_powered: bool,
     pub(super) is_leaving: bool,
     pub(super) is_updating: bool,
-    /// By an operator's command, and not for `crm reboot`.
+    /// An operator's command has put the node in standby, and not `crm reboot`.
     pub(super) is_in_standby: bool,
     /// `None` on a machine that has no copy.
     pub(super) copy: Option<CopyState>,
 
-    /// When it last came or went, or its standby began or ended.
+    /// When the node last came up or went down, or its standby began or ended.
     pub(super) changed_at: Micros,
     pub(super) came_at: Micros,
     pub(super) went_at: Micros,
-    /// When its daemon last started, also by a reload.
+    /// When the daemon last started, which includes a reload.
     pub(super) started_at: Micros,
-    /// When it last was in standby for any reason, or was shutting down.
+    /// When the node was last in standby for any reason, or was shutting down.
     pub(super) asked_to_go_at: Option<Micros>,
-    /// For how long its copy has been receiving and in sync, counted while another is written.
+    /// How long the copy has been receiving and in sync, counted while another copy is written.
     pub(super) receiving_for: Micros,
     pub(super) in_sync_for: Micros,
-    /// It lost its power while its copy was written, or before its daemon could report the stop.
+    /// The node lost power while its copy was written, or before its daemon could report the stop.
     pub(super) was_cut_off: bool,
-    /// It lost its power while no machine served, so it may have been taking over.
+    /// The node lost power while no machine served, so it may have been taking over.
     pub(super) was_cut_off_in_outage: bool,
-    /// The operator has run `crm confirm-dead` since it went.
+    /// The operator has run `crm confirm-dead` since the node went down.
     pub(super) is_confirmed_dead: bool,
 }
 
 impl Node {
-    /// Whether the operator allows it to run the service now.
+    /// Whether the operator allows the node to run the service now.
     pub(super) fn may_run(&self) -> bool {
         self.is_staying() && !self.is_in_standby
     }
@@ -128,7 +129,7 @@ impl Scene {
         if node.availability() != before {
             (node.changed_at, self.changed_at) = (world.now, world.now);
         }
-        // Its fencing device may come and go with it.
+        // The fencing device may lose and regain its power together with the machine.
         if std::mem::replace(&mut node.is_powered, machine.powered) != machine.powered {
             self.changed_at = world.now;
         }

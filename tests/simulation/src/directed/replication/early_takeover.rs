@@ -159,7 +159,7 @@ fn hang_for_good(driver: &mut Driver, seat: Seat) {
 fn expect_takeover(driver: &mut Driver, standby: Seat, is_wanted: bool) -> Option<()> {
     let has_moved = driver.until(EARLY, |world| owner(world, 0) == Some(standby)).is_some();
     if has_moved && !is_wanted {
-        // A lost write says more, if one follows.
+        // Wait for a lost write, which would be the more informative violation.
         driver.waits(3 * SECOND)?;
     }
     if driver.world.judges(IN_TIME, None) && has_moved != is_wanted {

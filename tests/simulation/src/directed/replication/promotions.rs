@@ -12,7 +12,8 @@ use crm_sim::queue::Seat;
 const ADDRESS: usize = 0;
 const DATABASE: usize = 2;
 
-/// R17: the daemon's crash leaves the primary's address partly started, and the node loses the role.
+/// R17: the daemon's crash leaves the primary's address partly started, and the node loses the
+/// role.
 pub(in crate::directed) fn half_started_address(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let seat = owner(&driver.world, DATABASE)?;

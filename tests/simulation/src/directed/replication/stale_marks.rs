@@ -1,5 +1,5 @@
-//! H24: a ban is lifted only by a node that saw that very ban, and found the copy up to date
-//! afterwards.
+//! A stale mark is removed only by a node that saw this very mark, and found the copy up to date
+//! afterwards (H24).
 
 use crate::directed::driver::{Driver, FOR_LONG, owner};
 use crm_core::data::command::{Command, Outcome};
@@ -7,9 +7,9 @@ use crm_sim::clock::{MILLI, SECOND};
 use crm_sim::faults::Kind;
 use crm_sim::queue::Seat;
 
-/// The owner writes alone, so the other copy is banned; then that is whole again, and the owner's
-/// handler says so. Before its report arrives the owner writes alone once more, under a new ban.
-/// The report is late, and the owner dies.
+/// The owner writes alone, so the other copy is marked as stale. The copy is resynchronised, and
+/// the owner's handler reports that. Before the report arrives, the owner writes alone once more,
+/// under a new stale mark. The report arrives late, and the owner dies.
 pub(in crate::directed) fn late_lift(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let owner = owner(&driver.world, 0)?;
@@ -25,12 +25,13 @@ pub(in crate::directed) fn late_lift(driver: &mut Driver) -> Option<()> {
     driver.until(10 * SECOND, |world| world.operator.answer(request).is_some())?;
     driver.waits(500 * MILLI)?;
     driver.strikes(Kind::Crash { seat: owner }, FOR_LONG);
-    // Longer than it takes to prove it dead.
+    // Wait longer than it takes to prove the owner dead.
     driver.waits(40 * SECOND)
 }
 
 impl Driver {
-    /// The owner of the first group is told that another copy lacks its writes from now on: the ban's words.
+    /// Reports to the owner of the first group that another copy lacks its writes from now on.
+    /// Returns the text of the stale mark.
     fn stale_marks(&mut self, owner: Seat, other: Seat) -> Option<String> {
         let group = self.world.cluster.groups.first()?.id.clone();
         let (node, by) = (self.name(other), self.name(owner));

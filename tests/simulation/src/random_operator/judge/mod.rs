@@ -134,8 +134,8 @@ impl Step<'_> {
         waits.then_some("it waits for a resource that a maintained group has lost")
     }
 
-    /// R34: the edited units that have a resource of an agent, while a unit that is maintained or
-    /// waits itself has lost one of that agent.
+    /// The edited units that wait (R34). Each has a resource of some agent, while a unit that is
+    /// maintained or waiting has lost a resource of the same agent.
     fn waiting_for_maintenance(&self) -> SortedSet<u64> {
         let after = self.after;
         let is_deferred = |old: &Unit, waiting: &SortedSet<u64>| match after.draft.unit(old.id) {

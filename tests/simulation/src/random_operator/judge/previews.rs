@@ -62,7 +62,7 @@ impl Step<'_> {
         self.calls.iter().any(|call| call.fails)
     }
 
-    /// What no preview can know.
+    /// Excuses the effects that no preview can know.
     fn unpredictable(&self, group: &Unit, previews: &[&Preview]) -> Excuse {
         let has_failed_back = self.influences(group).into_iter().any(|unit| {
             let mut entries = previews.iter().filter_map(|preview| entry(preview, unit));
@@ -222,7 +222,7 @@ impl Step<'_> {
             let mut earlier_groups = self.before.draft.placed();
             let expected = match entry {
                 Some(entry) => entry.to.as_ref().map(NodeId::as_str),
-                // What ran before was another group.
+                // The resources that ran before belonged to another group.
                 None if old.is_none() && earlier_groups.any(|it| it.shares_a_resource(group)) => {
                     None
                 }

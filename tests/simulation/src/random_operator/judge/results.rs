@@ -7,7 +7,7 @@ use crm_sim::models::agent_log::STANDBY;
 use crm_sim::promises::invariants::groups::UNFENCED;
 
 impl Step<'_> {
-    /// What holds after every step, even with a fault.
+    /// Checks the promises that hold after every step, even with a fault.
     pub(crate) fn judge_result(&self) -> Judged {
         self.judge_single_instances()?;
         self.judge_groups()?;
@@ -117,8 +117,8 @@ impl Step<'_> {
             for Call { starts, instance, .. } in self.calls.iter().filter(|it| !it.is_incomplete) {
                 running.retain(|it| *it != instance);
                 running.extend((*starts && group.has(instance)).then_some(instance));
-                // A resource that the edit gives to another group is the base's until that starts
-                // it.
+                // A resource that the edit gives to another group counts as the base's, until that
+                // group starts it.
                 let is_kept = self.after.draft.unit(base.id).is_some_and(|it| it.has(instance));
                 given_away.extend((*starts && !is_kept).then_some(instance.resource));
                 if !starts && base.has(instance) && !given_away.contains(&instance.resource) {

@@ -257,7 +257,8 @@ impl Step<'_> {
             .then_some("it failed back")
     }
 
-    /// It started there, or would have but for the failed start of a colocated group.
+    /// Whether the group started on the node, or would have but for the failed start of a colocated
+    /// group.
     fn went_to(&self, group: &Unit, mates: &[&Unit], node: &str) -> bool {
         let mut calls = mates.iter().flat_map(|it| self.calls_of(it));
         calls.any(|it| {
