@@ -38,7 +38,7 @@ pub struct Datagram {
 
 /// An event. Events of an earlier boot, daemon instance or child are ignored.
 #[derive(Clone, Debug)]
-pub enum Happening {
+pub enum WorldEvent {
     /// A node's own deadline.
     Wake {
         seat: Seat,
@@ -150,7 +150,7 @@ pub enum Happening {
         seat: Seat,
     },
     /// The fault, operator or step of the plan with this number.
-    Strikes {
+    FaultBegins {
         fault: usize,
     },
     FaultEnds {
@@ -160,7 +160,7 @@ pub enum Happening {
         act: usize,
     },
     /// Packets held back on a path are let go.
-    LetGo {
+    ReleaseHeld {
         from: Seat,
         to: Seat,
     },
@@ -177,14 +177,14 @@ pub enum Happening {
     /// Primaries write, and DRBD notices what has changed.
     DrbdTurn,
     /// The regular check of the memory bounds.
-    Weighs,
+    MemoryCheck,
 }
 
 #[derive(Clone, Debug)]
 struct Entry {
     at: Micros,
     number: u64,
-    what: Happening,
+    what: WorldEvent,
 }
 
 impl PartialEq for Entry {
@@ -213,12 +213,12 @@ pub struct Queue {
 }
 
 impl Queue {
-    pub fn push(&mut self, at: Micros, what: Happening) {
+    pub fn push(&mut self, at: Micros, what: WorldEvent) {
         self.number += 1;
         self.heap.push(Entry { at, number: self.number, what });
     }
 
-    pub fn pop(&mut self) -> Option<(Micros, Happening)> {
+    pub fn pop(&mut self) -> Option<(Micros, WorldEvent)> {
         self.heap.pop().map(|entry| (entry.at, entry.what))
     }
 
@@ -229,13 +229,13 @@ impl Queue {
 
     /// What happens next, and when.
     #[must_use]
-    pub fn peek(&self) -> Option<(Micros, &Happening)> {
+    pub fn peek(&self) -> Option<(Micros, &WorldEvent)> {
         self.heap.peek().map(|entry| (entry.at, &entry.what))
     }
 
     /// Everything to come, in order.
     #[must_use]
-    pub fn in_order(&self) -> Vec<(Micros, &Happening)> {
+    pub fn in_order(&self) -> Vec<(Micros, &WorldEvent)> {
         let mut entries: Vec<&Entry> = self.heap.iter().collect();
         entries.sort_unstable_by_key(|entry| (entry.at, entry.number));
         entries.into_iter().map(|entry| (entry.at, &entry.what)).collect()
@@ -260,11 +260,11 @@ mod tests {
     fn events_are_ordered_by_time_then_by_arrival() {
         let mut queue = Queue::default();
         for (at, seat) in [(5, 0), (1, 1), (5, 2), (1, 3)] {
-            queue.push(at, Happening::Thaws { seat });
+            queue.push(at, WorldEvent::Thaws { seat });
         }
         let order: Vec<_> = std::iter::from_fn(|| queue.pop())
             .map(|(at, what)| match what {
-                Happening::Thaws { seat } => (at, seat),
+                WorldEvent::Thaws { seat } => (at, seat),
                 other => panic!("{other:?}"),
             })
             .collect();

@@ -60,7 +60,7 @@ pub(crate) fn finish(mut world: World) -> Verdict {
     }
 
     Verdict {
-        violation: world.ghost.violation.take(),
+        violation: world.truth.violation.take(),
         figures: take_figures(&mut world),
         digest: world.trace.digest(),
         led: false,
@@ -80,7 +80,7 @@ pub(crate) fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
 
 fn take_figures(world: &mut World) -> Figures {
     world.expect_checks();
-    world.figures.elections = world.ghost.coordinators.len() as u64;
+    world.figures.elections = world.truth.coordinators.len() as u64;
     std::mem::take(&mut world.figures)
 }
 

@@ -125,7 +125,7 @@ impl Stage {
 
 /// The nodes' messages since the last call, and the true state of the cluster.
 fn show(world: &mut World) -> Result<String, String> {
-    if let Some(violation) = &world.ghost.violation {
+    if let Some(violation) = &world.truth.violation {
         return Err(format!("{}: {}", violation.invariant, violation.detail));
     }
     let mut text = String::new();

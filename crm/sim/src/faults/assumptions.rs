@@ -63,12 +63,12 @@ impl World {
     }
 
     /// Starts a resource behind crm's back, as an init script or a person might (AS6).
-    pub(crate) fn somebody_starts(&mut self, seat: Seat, which: usize) {
+    pub(crate) fn start_manually(&mut self, seat: Seat, which: usize) {
         let Some(key) = self.key(which) else { return };
         let machine = &mut self.machines[seat];
         if machine.powered {
-            machine.agents.is_started_by_somebody(&key);
-            self.ghost.resources_moved = true;
+            machine.agents.start_without_call(&key);
+            self.truth.resources_moved = true;
             let (group, resource) = &key;
             let id = machine.id.clone();
             self.trace.line(

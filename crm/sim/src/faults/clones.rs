@@ -7,7 +7,7 @@
 //! with the original, because it could then rightly take the original's place.
 
 use crate::layouts;
-use crate::queue::{Datagram, Happening, Origin, Seat};
+use crate::queue::{Datagram, Origin, Seat, WorldEvent};
 use crate::world::sealed_packets::Envelope;
 use crate::world::{CLOCK_OFFSET, World};
 use crm_core::data::operation::{Action, OpOutcome, OpResult};
@@ -57,7 +57,7 @@ impl World {
         let mut node = Node::new(Time(CLOCK_OFFSET + self.now), start);
         node.holds_lock(LockId(u64::MAX));
         let boot = machine.boot;
-        self.ghost.clones.insert(incarnation, (seat, boot));
+        self.truth.clones.insert(incarnation, (seat, boot));
         self.cloned = Some(ClonedNode { seat, boot, node, envelope, refused: false, wakes_at: 0 });
         *self.figures.faults.entry("clone-booted").or_default() += 1;
         self.give_clone(Input::Wake);
@@ -67,7 +67,7 @@ impl World {
     /// clone take the original's place after all.
     pub(crate) fn is_from_ended_clone(&self, input: &Input) -> bool {
         let Input::Packet { incarnation, .. } = input else { return false };
-        self.ghost.clones.get(incarnation).is_some_and(|(seat, boot)| {
+        self.truth.clones.get(incarnation).is_some_and(|(seat, boot)| {
             let original = &self.machines[*seat];
             !original.powered || original.boot != *boot
         })
@@ -117,7 +117,7 @@ impl World {
         let due = clone.node.deadline().map(|at| (at.0 - CLOCK_OFFSET).max(self.now + 20));
         if let Some(due) = due.filter(|due| *due < clone.wakes_at || clone.wakes_at <= self.now) {
             clone.wakes_at = due;
-            self.queue.push(due, Happening::CloneWakes);
+            self.queue.push(due, WorldEvent::CloneWakes);
         }
         self.cloned = Some(clone);
     }
@@ -176,7 +176,7 @@ impl World {
                 let datagram =
                     Datagram { from, to, link, bytes, origin, damaged: false, said: None };
                 for (at, datagram) in self.network.send(self.now, datagram, false) {
-                    self.queue.push(at, Happening::Arrives(datagram));
+                    self.queue.push(at, WorldEvent::Arrives(datagram));
                 }
             }
         }

@@ -7,7 +7,7 @@ use crate::models::agents::{Key, Mood};
 use crate::models::disk::Disk;
 use crate::models::fence::Device;
 use crate::models::network::Path;
-use crate::queue::{Datagram, Happening, Origin, Seat};
+use crate::queue::{Datagram, Origin, Seat, WorldEvent};
 use crate::world::World;
 use crate::world::sealed_packets::{Envelope, new_keys};
 use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
@@ -16,7 +16,7 @@ use crm_core::types::id::{Incarnation, StoreId};
 use crm_core::{Input, Shutdown};
 
 impl World {
-    pub fn strikes(&mut self, number: usize) {
+    pub fn inject(&mut self, number: usize) {
         if self.healed {
             return;
         }
@@ -32,18 +32,18 @@ impl World {
             Kind::Cut(paths) => self.network.cut(number, paths),
             Kind::Hold { from, to } => {
                 self.network.hold(from, to);
-                self.queue.push(end, Happening::LetGo { from, to });
+                self.queue.push(end, WorldEvent::ReleaseHeld { from, to });
             }
             Kind::Lose { from, to, sort } => self.network.lose(number, from, to, sort),
             Kind::Crash { seat } => {
                 self.power_off(seat, "crash");
-                self.queue.push(end, Happening::PowerOn { seat });
+                self.queue.push(end, WorldEvent::PowerOn { seat });
             }
             Kind::Blackout => {
                 for seat in 0..self.machines.len() {
                     self.power_off(seat, "blackout");
                     let at = end + self.random.power.below(20 * SECOND);
-                    self.queue.push(at, Happening::PowerOn { seat });
+                    self.queue.push(at, WorldEvent::PowerOn { seat });
                 }
             }
             Kind::DaemonCrash { seat } => self.daemon_crash(seat, end),
@@ -51,7 +51,7 @@ impl World {
                 self.machines[seat].upgraded = true;
                 self.shuts_down(seat, Shutdown::Keep, 10 * SECOND);
                 let boot = self.machines[seat].boot;
-                self.queue.push(end + 10 * SECOND, Happening::DaemonStarts { seat, boot });
+                self.queue.push(end + 10 * SECOND, WorldEvent::DaemonStarts { seat, boot });
             }
             Kind::Leave { seat } => self.shuts_down(seat, Shutdown::Leave, 90 * SECOND),
             Kind::Freeze { seat } => self.freezes(seat, end),
@@ -65,8 +65,8 @@ impl World {
                 self.machines[seat].disk = Disk::new(Stored::new(store));
                 // The old store's votes and epochs do not bind the new store, and the new store's
                 // votes do not count for the old one (R18).
-                self.ghost.epochs.remove(&seat);
-                self.queue.push(end, Happening::PowerOn { seat });
+                self.truth.epochs.remove(&seat);
+                self.queue.push(end, WorldEvent::PowerOn { seat });
             }
             Kind::Agents { seat, mood } => self.machines[seat].agents.mood = mood,
             Kind::Death { seat, which, told } => self.death(seat, which, told),
@@ -74,7 +74,7 @@ impl World {
                 let boot = self.machines[seat].boot;
                 if let Some((group, resource)) = self.key(which) {
                     let at = self.now + MILLI;
-                    self.queue.push(at, Happening::Changed { seat, boot, group, resource });
+                    self.queue.push(at, WorldEvent::Changed { seat, boot, group, resource });
                 }
             }
             Kind::Device { target, device } => {
@@ -86,13 +86,13 @@ impl World {
             Kind::OutletOff { target, supply } => {
                 if self.switches_outlet_off(target, supply) {
                     self.power_off(target, "no power supply is left");
-                    self.queue.push(end, Happening::PowerOn { seat: target });
+                    self.queue.push(end, WorldEvent::PowerOn { seat: target });
                 }
             }
             Kind::BootsFast { seat } => self.machines[seat].boots_fast = true,
             Kind::Replay { to, count, rare } => self.replays(to, count, rare),
             Kind::Forge { to, count } => self.forges(to, count),
-            Kind::ManualStart { seat, which } => self.somebody_starts(seat, which),
+            Kind::ManualStart { seat, which } => self.start_manually(seat, which),
             Kind::Clone { seat } => self.boot_clone(seat),
             Kind::RestoredDatabase { seat, writes } => _ = self.restore_database(seat, writes),
             Kind::ClonedDatabase => _ = self.clone_database(),
@@ -115,7 +115,7 @@ impl World {
                 self.armed.insert(number, skip);
             }
         }
-        self.queue.push(end, Happening::FaultEnds { fault: number });
+        self.queue.push(end, WorldEvent::FaultEnds { fault: number });
     }
 
     pub fn fault_ends(&mut self, number: usize) {
@@ -147,7 +147,7 @@ impl World {
             Kind::BulkLoad => self.load.is_bulk = false,
             Kind::Leave { seat } if self.machines[seat].daemon_ended => {
                 self.power_off(seat, "shut down");
-                self.queue.push(self.now + SECOND, Happening::PowerOn { seat });
+                self.queue.push(self.now + SECOND, WorldEvent::PowerOn { seat });
             }
             _ => {}
         }
@@ -165,7 +165,7 @@ impl World {
     pub fn daemon_crash(&mut self, seat: Seat, back: Micros) {
         self.end_daemon(seat, "daemon crash");
         let boot = self.machines[seat].boot;
-        self.queue.push(back, Happening::DaemonStarts { seat, boot });
+        self.queue.push(back, WorldEvent::DaemonStarts { seat, boot });
     }
 
     pub fn freezes(&mut self, seat: Seat, until: Micros) {
@@ -174,7 +174,7 @@ impl World {
             let until = machine.frozen_until.unwrap_or(0).max(until);
             machine.frozen_until = Some(until);
             self.trace.line(self.now, machine.id.as_str(), "freezes", format_args!(""));
-            self.queue.push(until, Happening::Thaws { seat });
+            self.queue.push(until, WorldEvent::Thaws { seat });
         }
     }
 
@@ -184,7 +184,7 @@ impl World {
         let run = machine.run;
         let Some(daemon) = &mut machine.daemon else { return };
         daemon.ending = true;
-        self.queue.push(self.now + patience, Happening::DaemonDies { seat, run });
+        self.queue.push(self.now + patience, WorldEvent::DaemonDies { seat, run });
         self.give(seat, Input::Shutdown { how });
     }
 
@@ -209,7 +209,7 @@ impl World {
         if told {
             let at = self.now + self.random.agents.between(MILLI, 50 * MILLI);
             let (group, resource) = key;
-            self.queue.push(at, Happening::Changed { seat, boot, group, resource });
+            self.queue.push(at, WorldEvent::Changed { seat, boot, group, resource });
         }
     }
 
@@ -217,7 +217,7 @@ impl World {
         for _ in 0..count {
             let Some(datagram) = self.network.replay(to, rare) else { return };
             let at = self.now + self.random.attacker.below(4 * SECOND);
-            self.queue.push(at, Happening::Arrives(datagram));
+            self.queue.push(at, WorldEvent::Arrives(datagram));
         }
     }
 
@@ -257,7 +257,7 @@ impl World {
                 let datagram =
                     Datagram { from, to, link: 0, bytes, origin, damaged: false, said: None };
                 let at = self.now + number * 10 * MILLI;
-                self.queue.push(at, Happening::Arrives(datagram));
+                self.queue.push(at, WorldEvent::Arrives(datagram));
             }
         }
     }
@@ -304,7 +304,7 @@ impl World {
             Blow::Crash { other, back_after } => {
                 let seat = whom(other);
                 self.power_off(seat, "crash");
-                self.queue.push(self.now + back_after, Happening::PowerOn { seat });
+                self.queue.push(self.now + back_after, WorldEvent::PowerOn { seat });
             }
             Blow::DaemonCrash { other, back_after } => {
                 let seat = whom(other);
@@ -324,12 +324,12 @@ impl World {
                     }
                 }
                 self.network.cut(number, paths);
-                self.queue.push(self.now + lasts, Happening::FaultEnds { fault: number });
+                self.queue.push(self.now + lasts, WorldEvent::FaultEnds { fault: number });
             }
             Blow::Hold { lasts } => {
                 for to in (0..machines).filter(|other| *other != seat) {
                     self.network.hold(seat, to);
-                    self.queue.push(self.now + lasts, Happening::LetGo { from: seat, to });
+                    self.queue.push(self.now + lasts, WorldEvent::ReleaseHeld { from: seat, to });
                 }
             }
         }

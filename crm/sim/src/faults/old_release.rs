@@ -40,7 +40,7 @@ impl World {
     }
 
     /// The packet as this machine's release sends it, with its protocol version.
-    pub(crate) fn spoken<'p>(
+    pub(crate) fn as_sent<'p>(
         &self,
         from: Seat,
         packet: &'p Packet,
@@ -79,7 +79,7 @@ impl World {
     }
 
     /// Upgrades the nodes that are too old to join, as an operator would.
-    pub(crate) fn upgrades_who_is_too_old(&mut self) {
+    pub(crate) fn upgrade_old_nodes(&mut self) {
         let needed = self.machines.iter().map(|m| needs(m.disk.durable())).max();
         if needed.is_none_or(|needed| needed == MINOR_LOWEST) {
             return;

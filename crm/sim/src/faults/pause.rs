@@ -1,7 +1,7 @@
 //! A paused machine: its processors stop, then continue without noticing the pause.
 
 use crate::clock::Micros;
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 
 /// Why and since when a machine stands still.
@@ -26,7 +26,7 @@ impl World {
         machine.pause = Some(Pause { since: self.now, until, clock_too, ticks: 0 });
         self.trace.note(&[20, seat as u64, self.now, until]);
         self.trace.line(self.now, machine.id.as_str(), "stands still", format_args!(""));
-        self.queue.push(until, Happening::Resumes { seat });
+        self.queue.push(until, WorldEvent::Resumes { seat });
         self.freezes(seat, until);
     }
 
@@ -48,21 +48,21 @@ impl World {
             machine.watchdog = machine.watchdog.map(|at| at + stood);
         }
         self.trace.line(self.now, machine.id.as_str(), "goes on", format_args!(""));
-        self.ghost.resources_moved = true;
+        self.truth.resources_moved = true;
     }
 
     /// The time to which an event is postponed, if its machine is paused.
-    pub(crate) fn stands_still(&self, what: &Happening) -> Option<Micros> {
+    pub(crate) fn postponed_until(&self, what: &WorldEvent) -> Option<Micros> {
         let (seat, by_clock) = match what {
-            Happening::Synced { seat, .. }
-            | Happening::ChildEnds { seat, .. }
-            | Happening::ChildTimesOut { seat, .. }
-            | Happening::Changed { seat, .. }
-            | Happening::Probe { seat, .. }
-            | Happening::Reprobe { seat, .. }
-            | Happening::DaemonStarts { seat, .. }
-            | Happening::DaemonDies { seat, .. } => (*seat, false),
-            Happening::WatchdogBites { seat, .. } => (*seat, true),
+            WorldEvent::Synced { seat, .. }
+            | WorldEvent::ChildEnds { seat, .. }
+            | WorldEvent::ChildTimesOut { seat, .. }
+            | WorldEvent::Changed { seat, .. }
+            | WorldEvent::Probe { seat, .. }
+            | WorldEvent::Reprobe { seat, .. }
+            | WorldEvent::DaemonStarts { seat, .. }
+            | WorldEvent::DaemonDies { seat, .. } => (*seat, false),
+            WorldEvent::WatchdogBites { seat, .. } => (*seat, true),
             _ => return None,
         };
         let pause = self.machines.get(seat)?.pause?;

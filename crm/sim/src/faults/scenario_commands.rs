@@ -13,7 +13,7 @@ use crate::faults::Wish;
 use crate::models::agents::{Key, Mood};
 use crate::models::fence::Device;
 use crate::models::network::Path;
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use crm_core::data::operation::Action;
 use crm_core::model::{Cluster, WITNESS};
@@ -153,7 +153,7 @@ impl Step {
             }
             Step::Heal => {
                 for (at, datagram) in world.network.heal(world.now) {
-                    world.queue.push(at, Happening::Arrives(datagram));
+                    world.queue.push(at, WorldEvent::Arrives(datagram));
                 }
             }
             Step::Agent(seat, mood) => world.machines[*seat].agents.mood = mood.clone(),
@@ -163,7 +163,7 @@ impl Step {
                     return Err(format!("{}/{} does not run on {node}", key.0, key.1));
                 }
                 let (boot, (group, resource)) = (world.machines[*seat].boot, key.clone());
-                let changed = Happening::Changed { seat: *seat, boot, group, resource };
+                let changed = WorldEvent::Changed { seat: *seat, boot, group, resource };
                 world.queue.push(world.now + 5_000, changed);
             }
             Step::Device(seat, device) => {

@@ -13,7 +13,7 @@ use crm_metadata::ClaimKind;
 impl World {
     pub(crate) fn probe_addresses(&self, by: Seat, asked: &[GroupAddress]) -> AddressFinding {
         let addresses_of = |((group, resource), _): (&Key, State)| {
-            let resources = self.ghost.definitions.group(group).map(|group| &group.resources);
+            let resources = self.truth.definitions.group(group).map(|group| &group.resources);
             let resource = resources.into_iter().flatten().find(|it| it.id == *resource);
             resource.into_iter().flat_map(|it| it.claimed(ClaimKind::Address))
         };

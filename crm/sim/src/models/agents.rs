@@ -332,7 +332,7 @@ impl Agents {
     }
 
     /// Starts a resource behind crm's back, unless the resource has an open call.
-    pub fn is_started_by_somebody(&mut self, key: &Key) {
+    pub fn start_without_call(&mut self, key: &Key) {
         if !self.children.values().any(|c| &c.key == key) {
             self.states.insert(key.clone(), State::Running);
         }

@@ -1,7 +1,7 @@
 //! A machine's disk: writes take time, a crash loses those that were not synced (AS1).
 
 use crate::clock::{MILLI, Micros};
-use crate::queue::Happening;
+use crate::queue::WorldEvent;
 use crate::random::Random;
 use crm_core::data::record::Stored;
 use crm_core::types::id::WriteId;
@@ -25,7 +25,7 @@ pub struct Disk {
     /// No operation that needs the disk ends (fault).
     pub hangs: bool,
     /// The events that are postponed until the disk stops hanging.
-    pub waiting: Vec<Happening>,
+    pub waiting: Vec<WorldEvent>,
 }
 
 impl Disk {

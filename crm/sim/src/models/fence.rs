@@ -100,7 +100,7 @@ impl Devices {
         let timeout = spec.timeout;
         let gives_up = now + timeout.as_micros();
         if !matches!(order, Order::Cut { .. }) {
-            return self.looks(now, by, run, id, target, spec, order);
+            return self.query_power(now, by, run, id, target, spec, order);
         }
         let acts = match self.measured {
             None => random.spread(200 * MILLI, 2 * SECOND),
@@ -154,7 +154,7 @@ impl Devices {
     /// Accepts a query of the power state, without drawing a random number. The state is read when
     /// the device answers.
     #[allow(clippy::too_many_arguments)]
-    fn looks(
+    fn query_power(
         &mut self,
         now: Micros,
         by: Seat,

@@ -27,7 +27,7 @@ pub struct Machine {
     /// While this is set, the daemon receives no input, and its clock keeps running.
     pub frozen_until: Option<Micros>,
     /// The daemon has just thawed, and its present outputs were decided before the freeze.
-    pub says_the_rest: bool,
+    pub is_thawing: bool,
     pub backlog: VecDeque<Mail>,
     /// The whole machine stands still.
     pub pause: Option<Pause>,
@@ -92,7 +92,7 @@ impl Machine {
             daemon: None,
             run: 0,
             frozen_until: None,
-            says_the_rest: false,
+            is_thawing: false,
             backlog: VecDeque::new(),
             pause: None,
             watchdog: None,

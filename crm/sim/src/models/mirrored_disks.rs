@@ -5,7 +5,7 @@
 use crate::clock::{MILLI, Micros};
 use crate::models::agents::{Child, Key, State};
 use crate::promises::invariants::groups::NOT_STALE;
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use crm_collections::SortedMap;
 use crm_core::data::operation::{Action, OpResult, Operation};
@@ -130,7 +130,7 @@ impl World {
     fn announce_change(&mut self, disk: &Disk) {
         for (seat, machine) in self.machines.iter().enumerate() {
             for (group, resource) in disk.keys.iter().cloned() {
-                let change = Happening::Changed { seat, boot: machine.boot, group, resource };
+                let change = WorldEvent::Changed { seat, boot: machine.boot, group, resource };
                 self.queue.push(self.now + MILLI, change);
             }
         }

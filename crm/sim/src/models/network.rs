@@ -114,7 +114,7 @@ impl Network {
     }
 
     /// Replaces the random stream.
-    pub(crate) fn draws_anew(&mut self, random: Random) {
+    pub(crate) fn reseed(&mut self, random: Random) {
         self.random = random;
     }
 
@@ -254,7 +254,7 @@ impl Network {
     }
 
     /// Ends a hold: everything held arrives soon, in any order.
-    pub fn let_go(&mut self, now: Micros, from: Seat, to: Seat) -> Vec<(Micros, Datagram)> {
+    pub fn release_held(&mut self, now: Micros, from: Seat, to: Seat) -> Vec<(Micros, Datagram)> {
         let held = self.holds.remove(&(from, to)).unwrap_or_default();
         held.into_iter().map(|d| (now + self.random.between(50, 20 * MILLI), d)).collect()
     }
@@ -266,7 +266,7 @@ impl Network {
         self.weathers.clear();
         self.mix();
         let paths: Vec<_> = self.holds.keys().copied().collect();
-        paths.into_iter().flat_map(|(from, to)| self.let_go(now, from, to)).collect()
+        paths.into_iter().flat_map(|(from, to)| self.release_held(now, from, to)).collect()
     }
 
     /// A recorded datagram for `to`, to be sent again.
@@ -328,7 +328,7 @@ mod tests {
         network.hold(0, 1);
         assert!(network.send(5, datagram(0, 1, 0), true).is_empty());
         assert_eq!(network.send(5, datagram(1, 0, 0), true).len(), 1);
-        let released = network.let_go(1_000_000, 0, 1);
+        let released = network.release_held(1_000_000, 0, 1);
         assert_eq!(released.len(), 1);
         assert!(released[0].0 > 1_000_000);
         assert!(network.replay(1, true).is_some_and(|d| d.origin == Origin::Replayed));

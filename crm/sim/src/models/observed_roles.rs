@@ -2,7 +2,7 @@
 //! one still believes that it is, and what each daemon has been told (I7).
 
 use crate::clock::{MILLI, Micros, SECOND};
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use crm_collections::SortedMap;
 use crm_core::Input;
@@ -43,7 +43,7 @@ impl Roles {
 impl World {
     /// Replaces a dead primary, sometimes switches over, and reports the roles to the daemons.
     pub(crate) fn roles_turn(&mut self) {
-        self.queue.push(self.now + TURN, Happening::RolesTurn);
+        self.queue.push(self.now + TURN, WorldEvent::RolesTurn);
         let nodes = self.plan.layout.nodes.len();
         let powered: Vec<Seat> = (0..nodes).filter(|seat| self.machines[*seat].powered).collect();
         let alive = self.roles.primary.is_some_and(|seat| powered.contains(&seat));

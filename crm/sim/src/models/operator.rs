@@ -98,7 +98,7 @@ impl World {
             if self.machines[node].powered || stamp(node) > stamp(seat) {
                 return None;
             }
-            self.ghost.confirmed.insert(node);
+            self.truth.confirmed.insert(node);
         }
         if let Wish::AcceptLoss { node } = wish {
             if self.machines[node].powered {
@@ -107,11 +107,11 @@ impl World {
             let stored = self.machines[seat].disk.durable();
             // The confirmed side continues in an epoch far above all others.
             let until = Epoch(stored.epoch.0 + FAR_EPOCHS);
-            self.ghost.lost =
+            self.truth.lost =
                 Some(Lost { node, met: false, apart: false, after: stored.stamp(), until });
-            self.ghost.confirmed.insert(node);
+            self.truth.confirmed.insert(node);
             // The changes that only the other node has are no longer promised.
-            self.ghost.promises.clear();
+            self.truth.promises.clear();
         }
 
         let Some(command) = self.command(wish) else {
@@ -128,7 +128,7 @@ impl World {
         let request = self.operator.next_request();
         let promise = promise(&command);
         if let Some((key, value)) = &promise {
-            let entry = self.ghost.promises.entry(key.clone()).or_default();
+            let entry = self.truth.promises.entry(key.clone()).or_default();
             entry.open.insert(request, *value);
         }
         let run = self.machines[seat].run;
@@ -147,7 +147,7 @@ impl World {
 
     /// Submits a command from a resource's handler (H24). Unlike an operator's command, it creates
     /// no promise.
-    pub fn handler_says(&mut self, seat: Seat, command: Command) -> Option<RequestId> {
+    pub fn submit_from_handler(&mut self, seat: Seat, command: Command) -> Option<RequestId> {
         self.machines[seat].daemon.as_ref()?;
         let request = self.operator.next_request();
         let run = self.machines[seat].run;
@@ -214,7 +214,7 @@ impl World {
             crate::promises::observe::commit(self, seat, claimed, "an answer to an operator");
         }
         if let Some((key, value)) = open.promise
-            && let Some(promise) = self.ghost.promises.get_mut(&key)
+            && let Some(promise) = self.truth.promises.get_mut(&key)
         {
             match &outcome {
                 Outcome::Done { stamp, .. } => {

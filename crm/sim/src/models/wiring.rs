@@ -8,7 +8,7 @@
 
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::models::fence::{Course, Device};
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::FenceDevice;
@@ -158,7 +158,7 @@ impl World {
 
     fn checks_at(&mut self, seat: Seat, target: Seat, at: Micros) {
         self.devices.wiring.due.insert((seat, target), at);
-        self.queue.push(at, Happening::PowerAsked { seat, target });
+        self.queue.push(at, WorldEvent::PowerAsked { seat, target });
     }
 
     pub(crate) fn power_asked(&mut self, seat: Seat, target: Seat) {
@@ -180,7 +180,7 @@ impl World {
             let tells = !self.devices.need_checks || device.can_be_asked();
             let Some(on) = self.reports_on(target, &device).filter(|_| tells) else { continue };
             let device = device.id();
-            let answer = Happening::PowerRead { seat, run, target, device, on, asked };
+            let answer = WorldEvent::PowerRead { seat, run, target, device, on, asked };
             self.queue.push(self.now + takes, answer);
         }
     }

@@ -4,7 +4,7 @@
 //! In the network it has the seat after the last machine, so a cut can separate a node from it.
 
 use crate::clock::{MILLI, Micros};
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::random::Random;
 use crate::world::World;
 use crm_collections::{SortedMap, SortedSet};
@@ -174,7 +174,7 @@ impl World {
         }
         for _ in 0..=u8::from(self.store.happens(|it| it.twice)) {
             let (at, action) = (self.now + self.store.travel(), action.clone());
-            self.queue.push(at, Happening::StoreExecutes { seat, run, id, action });
+            self.queue.push(at, WorldEvent::StoreExecutes { seat, run, id, action });
         }
     }
 
@@ -220,7 +220,7 @@ impl World {
         self.store.identities.insert(stored.store);
         self.store.replace(Some(Arc::new((value.clone(), version.clone()))));
         let store_seat = self.store_seat();
-        if let Some(seen) = self.ghost.records.get_mut(&stored.stamp()) {
+        if let Some(seen) = self.truth.records.get_mut(&stored.stamp()) {
             let mut voters = seen.record.voters.values().chain(seen.record.old_voters.values());
             if voters.any(|identity| *identity == stored.store) {
                 seen.durable.insert(store_seat);
@@ -248,13 +248,13 @@ impl World {
         let answer = Arc::new(answer);
         for _ in 0..=u8::from(self.store.happens(|it| it.twice)) {
             let (at, answer) = (self.now + self.store.travel(), answer.clone());
-            self.queue.push(at, Happening::StoreAnswers { seat, run, id, answer });
+            self.queue.push(at, WorldEvent::StoreAnswers { seat, run, id, answer });
         }
     }
 
     pub(crate) fn store_answers(&mut self, seat: Seat, run: u32, id: u64, answer: StoreAnswer) {
         if self.machines[seat].runs(run) {
-            self.ghost.heard.insert((seat, self.store_seat()), self.now);
+            self.truth.heard.insert((seat, self.store_seat()), self.now);
             self.give(seat, Input::WitnessStore { id, answer });
         }
     }

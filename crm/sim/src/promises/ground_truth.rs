@@ -60,7 +60,7 @@ pub type LocalResource = (Seat, GroupId, ResourceId);
 
 /// All that the simulator has observed of a run.
 #[derive(Clone, Debug, Default)]
-pub struct Ghost {
+pub struct GroundTruth {
     pub records: SortedMap<Stamp, SeenRecord>,
     /// Stamps that a coordinator claimed to be committed, and which it was.
     pub committed: SortedMap<Stamp, u64>,
@@ -135,7 +135,7 @@ pub struct Promise {
     pub open: SortedMap<RequestId, bool>,
 }
 
-impl Ghost {
+impl GroundTruth {
     /// Remembers the first broken promise; later ones are its consequences.
     pub fn blame(&mut self, at: Micros, invariant: &'static str, detail: String) {
         if self.violation.is_none() {

@@ -6,7 +6,7 @@ use crate::faults::Wish;
 use crate::faults::plan::Begin;
 use crate::models::agents::Mood;
 use crate::models::machine::Machine;
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use crm_core::data::command::Outcome;
 use crm_core::data::operation::Action;
@@ -48,7 +48,7 @@ impl World {
         self.trace.line(self.now, "*", "heals", format_args!(""));
         self.armed.clear();
         for (at, datagram) in self.network.heal(self.now) {
-            self.queue.push(at, Happening::Arrives(datagram));
+            self.queue.push(at, WorldEvent::Arrives(datagram));
         }
         self.devices.moods.clear();
         self.pings_fail = false;
@@ -64,14 +64,14 @@ impl World {
             machine.boots_fast = false;
             if machine.frozen_until.is_some() {
                 machine.frozen_until = Some(self.now);
-                self.queue.push(self.now, Happening::Thaws { seat });
+                self.queue.push(self.now, WorldEvent::Thaws { seat });
             }
             let at = self.now + self.random.power.between(SECOND, 5 * SECOND);
-            self.queue.push(at, Happening::PowerOn { seat });
+            self.queue.push(at, WorldEvent::PowerOn { seat });
             let boot = self.machines[seat].boot;
-            self.queue.push(at, Happening::DaemonStarts { seat, boot });
+            self.queue.push(at, WorldEvent::DaemonStarts { seat, boot });
         }
-        self.upgrades_who_is_too_old();
+        self.upgrade_old_nodes();
         let nodes = self.plan.layout.nodes.len();
         let groups = self.plan.layout.groups.len() + self.cluster.everywhere.len();
         let mut wishes = vec![Wish::StartCluster, Wish::Maintenance { on: false }];
@@ -83,8 +83,8 @@ impl World {
         self.phases.is_unaided = self.plan.seed % 3 == 2;
         self.phases.stage = Stage::Converging;
         self.phases.deadline = self.now + HEAL_MAX;
-        self.queue.push(self.now + 6 * SECOND, Happening::TidiesUp);
-        self.queue.push(self.now + SECOND, Happening::Phase);
+        self.queue.push(self.now + 6 * SECOND, WorldEvent::TidiesUp);
+        self.queue.push(self.now + SECOND, WorldEvent::Phase);
     }
 
     /// Gives the commands that let a healed cluster run everything, and repeats them until they are
@@ -94,14 +94,14 @@ impl World {
             return;
         }
         if self.gives_up_lost_witness() {
-            return self.queue.push(self.now + 5 * SECOND, Happening::TidiesUp);
+            return self.queue.push(self.now + 5 * SECOND, WorldEvent::TidiesUp);
         }
         // The operator starts each daemon that has exited on purpose.
         for seat in 0..self.machines.len() {
             self.boot(seat);
             if self.machines[seat].daemon.is_none() {
                 let boot = self.machines[seat].boot;
-                self.queue.push(self.now + SECOND, Happening::DaemonStarts { seat, boot });
+                self.queue.push(self.now + SECOND, WorldEvent::DaemonStarts { seat, boot });
             }
         }
         let mut wishes = std::mem::take(&mut self.phases.wishes);
@@ -127,7 +127,7 @@ impl World {
             }
         }
         self.phases.wishes = wishes;
-        self.queue.push(self.now + 5 * SECOND, Happening::TidiesUp);
+        self.queue.push(self.now + 5 * SECOND, WorldEvent::TidiesUp);
     }
 
     /// A witness that had one of two votes has lost its disk, so no quorum can form. After a minute
@@ -235,13 +235,13 @@ impl World {
                     self.judges("no_ping_pong", None);
                     if self.begin_need_trial() {
                         self.enter(Stage::NeedTrial, 0);
-                    } else if !self.strikes_last_blow() {
+                    } else if !self.inject_last_crash() {
                         return;
                     }
                 }
             }
             Stage::NeedTrial => {
-                if self.continue_need_trial() && !self.strikes_last_blow() {
+                if self.continue_need_trial() && !self.inject_last_crash() {
                     return;
                 }
             }
@@ -263,11 +263,11 @@ impl World {
                 }
             }
         }
-        self.queue.push(self.now + SECOND, Happening::Phase);
+        self.queue.push(self.now + SECOND, WorldEvent::Phase);
     }
 
     /// Takes one more machine down for good, or ends the run if the plan names none.
-    fn strikes_last_blow(&mut self) -> bool {
+    fn inject_last_crash(&mut self) -> bool {
         let Some(seat) = self.plan.last_blow else {
             self.phases.done = true;
             return false;
@@ -287,7 +287,7 @@ impl World {
     }
 
     fn starts_so_far(&self) -> usize {
-        self.ghost.starts.values().map(Vec::len).sum()
+        self.truth.starts.values().map(Vec::len).sum()
     }
 
     /// No daemon is gone or about to end.

@@ -54,7 +54,7 @@ fn on_disk(world: &mut World, seat: Seat, epoch: Epoch, stamp: Option<Stamp>, wh
     let had = stamp.is_none_or(|stamp| {
         stamp == Stamp::default()
             || durable.stamp() == stamp
-            || world.ghost.records.get(&stamp).is_none_or(|seen| seen.durable.contains(&seat))
+            || world.truth.records.get(&stamp).is_none_or(|seen| seen.durable.contains(&seat))
     });
     if durable.epoch < epoch || !had {
         let detail = format!(
@@ -72,7 +72,7 @@ fn on_disk(world: &mut World, seat: Seat, epoch: Epoch, stamp: Option<Stamp>, wh
 /// the votes of its new store do not count where the old store is listed (R18, H22).
 fn one_vote_per_epoch(world: &mut World, seat: Seat, store: StoreId, epoch: Epoch, to: &NodeId) {
     world.judges("one_vote_per_epoch", None);
-    let voted = world.ghost.votes.entry((seat, store, epoch)).or_insert_with(|| to.clone());
+    let voted = world.truth.votes.entry((seat, store, epoch)).or_insert_with(|| to.clone());
     if voted != to {
         let detail =
             format!("{} voted for {voted} and for {to} in epoch {epoch}", world.machines[seat].id);
@@ -82,11 +82,11 @@ fn one_vote_per_epoch(world: &mut World, seat: Seat, store: StoreId, epoch: Epoc
 
 /// Observes that a node treats a stamp as committed.
 pub(crate) fn commit(world: &mut World, seat: Seat, stamp: Stamp, claim: &str) {
-    if world.ghost.committed.contains_key(&stamp) || stamp == Stamp::default() {
+    if world.truth.committed.contains_key(&stamp) || stamp == Stamp::default() {
         return;
     }
-    let Some(seen) = world.ghost.records.get(&stamp) else {
-        let oldest = world.ghost.records.first_key_value().map(|(stamp, _)| *stamp);
+    let Some(seen) = world.truth.records.get(&stamp) else {
+        let oldest = world.truth.records.first_key_value().map(|(stamp, _)| *stamp);
         if oldest.is_none_or(|oldest| oldest < stamp) {
             let detail = format!(
                 "{} takes {stamp} for committed, which nobody wrote",
@@ -110,7 +110,7 @@ pub(crate) fn commit(world: &mut World, seat: Seat, stamp: Stamp, claim: &str) {
             .count();
         world.figures.moves += moved as u64;
     }
-    world.ghost.committed.insert(stamp, fingerprint);
+    world.truth.committed.insert(stamp, fingerprint);
     who_knows_that_another_went_on_does_not(world, seat, stamp);
     a_committed_change_is_in_every_later_committed_record(world, stamp);
     an_acknowledged_change_stays(world);
@@ -120,10 +120,10 @@ pub(crate) fn commit(world: &mut World, seat: Seat, stamp: Stamp, claim: &str) {
 /// Only crm starts the resources that it manages (AS6). A resource that was stopped and removed
 /// from the configuration is still stopped when it is added again, even if its status check fails.
 fn what_was_dropped_is_not_started(world: &mut World) {
-    let definitions = world.ghost.definitions.clone();
+    let definitions = world.truth.definitions.clone();
     let Some((_, record)) = world.newest_committed() else { return };
     let Some(cluster) = definitions.config_of(record) else { return };
-    let beliefs = &world.ghost.beliefs;
+    let beliefs = &world.truth.beliefs;
     for (seat, machine) in world.machines.iter_mut().enumerate() {
         machine.agents.forget_starts(|(group, resource)| {
             let has = cluster.all_groups().find(|it| it.id == *group).is_some_and(|group| {
@@ -139,14 +139,14 @@ fn what_was_dropped_is_not_started(world: &mut World) {
 pub(crate) fn write(world: &mut World, seat: Seat, stored: &Stored) {
     let Some(record) = &stored.record else { return };
     parted_histories_are_never_merged(world, seat, record);
-    if world.ghost.definitions.config_of(record).is_none() {
-        Arc::make_mut(&mut world.ghost.definitions).add(record);
+    if world.truth.definitions.config_of(record).is_none() {
+        Arc::make_mut(&mut world.truth.definitions).add(record);
     }
 
     world.judges("a_stamp_names_one_record", None);
     let stamp = record.stamp;
     let fingerprint = record.fingerprint();
-    match world.ghost.records.get(&stamp) {
+    match world.truth.records.get(&stamp) {
         Some(seen) if seen.fingerprint != fingerprint => {
             let detail = format!(
                 "{} writes another record {stamp} than the one known under this stamp: {:?} and {:?}",
@@ -158,7 +158,7 @@ pub(crate) fn write(world: &mut World, seat: Seat, stored: &Stored) {
         None => {
             let record = Arc::new(record.clone());
             let seen = SeenRecord { record, fingerprint, durable: Default::default() };
-            world.ghost.records.insert(stamp, seen);
+            world.truth.records.insert(stamp, seen);
             // The node that writes a stamp of an epoch first, having voted for itself, coordinates
             // it.
             if stored.epoch == stamp.epoch && stored.vote.as_ref() == Some(&world.machines[seat].id)
@@ -173,7 +173,7 @@ pub(crate) fn write(world: &mut World, seat: Seat, stored: &Stored) {
 pub(crate) fn durable(world: &mut World, seat: Seat) {
     let stored = world.machines[seat].disk.durable();
     let stamp = stored.stamp();
-    if let Some(seen) = world.ghost.records.get_mut(&stamp) {
+    if let Some(seen) = world.truth.records.get_mut(&stamp) {
         seen.durable.insert(seat);
     }
 }
@@ -183,7 +183,7 @@ pub(crate) fn arrival(world: &mut World, seat: Seat, input: &Input) {
     let attacked = world.plan.faults.iter().any(|fault| matches!(fault.kind, Kind::Replay { .. }));
     if attacked && let Input::Packet { incarnation, packet, .. } = input {
         let run = world.machines[seat].run;
-        let delivered = world.ghost.delivered.entry((seat, run)).or_default();
+        let delivered = world.truth.delivered.entry((seat, run)).or_default();
         delivered.insert((*incarnation, packet.number));
     }
 }
@@ -194,7 +194,7 @@ pub(crate) fn came_before(world: &World, seat: Seat, input: &Input) -> bool {
     let Input::Packet { incarnation, packet, .. } = input else { return false };
     let machine = &world.machines[seat];
     let mine = machine.daemon.as_ref().map(|daemon| daemon.incarnation);
-    let delivered = world.ghost.delivered.get(&(seat, machine.run));
+    let delivered = world.truth.delivered.get(&(seat, machine.run));
     (packet.echo.is_some() && packet.echo != mine)
         || delivered.is_some_and(|all| all.contains(&(*incarnation, packet.number)))
 }
@@ -206,8 +206,8 @@ pub(crate) fn delivery(world: &mut World, seat: Seat, from: Seat, packet: &Packe
     if packet.echo != Some(daemon.incarnation) {
         return;
     }
-    world.ghost.heard.insert((seat, from), world.now);
-    if let Some(lost) = world.ghost.lost.as_mut().filter(|lost| lost.node == seat)
+    world.truth.heard.insert((seat, from), world.now);
+    if let Some(lost) = world.truth.lost.as_mut().filter(|lost| lost.node == seat)
         && let Message::Heartbeat(beat) = &packet.message
     {
         lost.met |= beat.stamp.epoch >= lost.until;
@@ -218,7 +218,7 @@ pub(crate) fn delivery(world: &mut World, seat: Seat, from: Seat, packet: &Packe
         _ => None,
     };
     if let Some(stamp) = stamp {
-        let told = world.ghost.told.entry((seat, machine.run)).or_default();
+        let told = world.truth.told.entry((seat, machine.run)).or_default();
         told.insert(stamp);
         while told.len() > 100 {
             told.pop_first();
@@ -240,7 +240,7 @@ pub(crate) fn call(world: &mut World, seat: Seat, operation: &Operation) {
     }
 
     // A copy of a service needs no grant. That no two primaries run is judged after every event.
-    let is_service = operation.word.roles.is_some() || world.ghost.definitions.is_service(&key.0);
+    let is_service = operation.word.roles.is_some() || world.truth.definitions.is_service(&key.0);
     match operation.action {
         Action::Start | Action::Stop if is_service => {}
         Action::Start => groups::judge_start(world, seat, operation),
@@ -251,7 +251,7 @@ pub(crate) fn call(world: &mut World, seat: Seat, operation: &Operation) {
     let only_announces = operation.spec.is_like_an_address()
         && world.machines[seat].agents.state(&key) == crate::models::agents::State::Running;
     if operation.action == Action::Start && !only_announces {
-        world.ghost.starts.entry(key.0.clone()).or_default().push(world.now);
+        world.truth.starts.entry(key.0.clone()).or_default().push(world.now);
     }
-    world.ghost.beliefs.insert(world.identity(seat, &key), Belief::Doubtful);
+    world.truth.beliefs.insert(world.identity(seat, &key), Belief::Doubtful);
 }

@@ -10,7 +10,7 @@ use crate::models::fence::Device;
 use crate::models::needs::keys;
 use crate::models::network::Path;
 use crate::models::witness_store::Trouble;
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::random::Random;
 use crate::world::World;
 use crm_core::data::operation::Action;
@@ -36,7 +36,7 @@ pub(super) fn strike(
         Fault::Reboots { node } => {
             world.power_off(*node, "it reboots");
             let back = world.now + random.between(10 * SECOND, 60 * SECOND);
-            world.queue.push(back, Happening::PowerOn { seat: *node });
+            world.queue.push(back, WorldEvent::PowerOn { seat: *node });
         }
         Fault::Hangs { node } => {
             let until = world.now + while_it_lasts(subject, random);
@@ -143,7 +143,7 @@ pub(super) fn strike(
 pub(super) fn lift(world: &mut World) {
     world.trace.line(world.now, "*", "repaired", format_args!("every fault is over"));
     for (at, datagram) in world.network.heal(world.now) {
-        world.queue.push(at, Happening::Arrives(datagram));
+        world.queue.push(at, WorldEvent::Arrives(datagram));
     }
     world.devices.moods.clear();
     world.pings_fail = false;
@@ -157,8 +157,8 @@ pub(super) fn lift(world: &mut World) {
         machine.agents.troubles.clear();
         let boot = machine.boot;
         let at = world.now + SECOND + seat as u64 * 300 * MILLI;
-        world.queue.push(at, Happening::PowerOn { seat });
-        world.queue.push(at, Happening::DaemonStarts { seat, boot });
+        world.queue.push(at, WorldEvent::PowerOn { seat });
+        world.queue.push(at, WorldEvent::DaemonStarts { seat, boot });
     }
 }
 
@@ -213,12 +213,12 @@ fn dies(world: &mut World, group: &GroupId, resource: &ResourceId, random: &mut 
         if !machine.agents.dies(&key) {
             continue;
         }
-        world.ghost.resources_moved = true;
+        world.truth.resources_moved = true;
         let boot = machine.boot;
         if spec.as_ref().is_some_and(agent_times::is_event_driven) {
             let at = world.now + random.between(MILLI, 50 * MILLI);
             let (group, resource) = key.clone();
-            world.queue.push(at, Happening::Changed { seat, boot, group, resource });
+            world.queue.push(at, WorldEvent::Changed { seat, boot, group, resource });
         }
     }
 }

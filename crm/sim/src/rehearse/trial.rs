@@ -250,7 +250,7 @@ impl Stage {
 
     fn until_quiet(&mut self, quiet: Micros, longest: Micros, enough: impl Fn(&Stage) -> bool) {
         let since = self.world.now;
-        let mut looked = since;
+        let mut checked_at = since;
         loop {
             let next = self.watch.moved_at.max(since) + quiet;
             let mut limit = next.min(since + longest);
@@ -263,8 +263,8 @@ impl Stage {
                 self.world.now = self.world.now.max(limit);
                 return;
             }
-            if self.world.now >= looked + 100 * MILLI {
-                looked = self.world.now;
+            if self.world.now >= checked_at + 100 * MILLI {
+                checked_at = self.world.now;
                 if enough(self) {
                     return;
                 }
@@ -279,7 +279,7 @@ impl Stage {
             return false;
         }
         let went_on = self.world.step();
-        if let Some(violation) = self.world.ghost.violation.take() {
+        if let Some(violation) = self.world.truth.violation.take() {
             self.remember(violation);
         }
         self.observe();

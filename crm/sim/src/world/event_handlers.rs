@@ -8,7 +8,7 @@ use crate::models::machine::Mail;
 use crate::promises::ground_truth::Belief;
 use crate::promises::invariants;
 use crate::promises::observe;
-use crate::queue::{Datagram, Happening, Origin, Seat};
+use crate::queue::{Datagram, Origin, Seat, WorldEvent};
 use crate::world::World;
 use crate::world::sealed_packets::Opened;
 use crate::world::write_log::Entry;
@@ -17,12 +17,12 @@ use crm_core::types::id::LinkId;
 use crm_core::{FenceResult, Input, Order};
 
 impl World {
-    pub fn happen(&mut self, what: Happening) {
-        if let Some(later) = self.stands_still(&what) {
+    pub fn handle_event(&mut self, what: WorldEvent) {
+        if let Some(later) = self.postponed_until(&what) {
             self.queue.push(later, what);
             return;
         }
-        if let Happening::Synced { seat, .. } | Happening::DaemonStarts { seat, .. } = &what {
+        if let WorldEvent::Synced { seat, .. } | WorldEvent::DaemonStarts { seat, .. } = &what {
             let disk = &mut self.machines[*seat].disk;
             if disk.hangs {
                 disk.waiting.push(what);
@@ -30,7 +30,7 @@ impl World {
             }
         }
         match what {
-            Happening::Wake { seat, run } => {
+            WorldEvent::Wake { seat, run } => {
                 let machine = &mut self.machines[seat];
                 if machine.run != run || machine.frozen_until.is_some() {
                     return;
@@ -41,12 +41,12 @@ impl World {
                     self.give(seat, Input::Wake);
                 }
             }
-            Happening::CloneWakes => self.give_clone(Input::Wake),
-            Happening::Arrives(datagram) => {
+            WorldEvent::CloneWakes => self.give_clone(Input::Wake),
+            WorldEvent::Arrives(datagram) => {
                 self.deliver_to_clone(&datagram);
                 self.arrives(datagram);
             }
-            Happening::Synced { seat, run, write, failed } => {
+            WorldEvent::Synced { seat, run, write, failed } => {
                 if !self.machines[seat].runs(run) {
                     return;
                 }
@@ -59,97 +59,98 @@ impl World {
                 observe::durable(self, seat);
                 self.give(seat, Input::Written { write });
             }
-            Happening::ChildEnds { seat, boot, child, killed } => {
+            WorldEvent::ChildEnds { seat, boot, child, killed } => {
                 self.child_ends(seat, boot, child, killed)
             }
-            Happening::ChildTimesOut { seat, boot, child } => {
+            WorldEvent::ChildTimesOut { seat, boot, child } => {
                 let machine = &mut self.machines[seat];
                 if machine.boot == boot && machine.powered && machine.agents.mark_timed_out(child) {
                     let at = self.now + machine.agents.kill_takes(&mut self.random.agents);
-                    self.queue.push(at, Happening::ChildEnds { seat, boot, child, killed: true });
+                    self.queue.push(at, WorldEvent::ChildEnds { seat, boot, child, killed: true });
                 }
             }
-            Happening::Changed { seat, boot, group, resource } => {
+            WorldEvent::Changed { seat, boot, group, resource } => {
                 if self.machines[seat].boot == boot {
                     let what = "changed".to_owned();
                     self.give(seat, Input::Changed { group, resource, what });
                 }
             }
-            Happening::FenceExecutes { order } => self.fence_executes(order),
-            Happening::FenceReports { order, off } => self.fence_reports(order, off),
-            Happening::PowerAsked { seat, target } => self.power_asked(seat, target),
-            Happening::PowerRead { seat, run, target, device, on, asked } => {
+            WorldEvent::FenceExecutes { order } => self.fence_executes(order),
+            WorldEvent::FenceReports { order, off } => self.fence_reports(order, off),
+            WorldEvent::PowerAsked { seat, target } => self.power_asked(seat, target),
+            WorldEvent::PowerRead { seat, run, target, device, on, asked } => {
                 if self.machines[seat].runs(run) {
                     let target = self.machines[target].id.clone();
                     self.give(seat, Input::PowerRead { target, device, on, asked });
                 }
             }
-            Happening::PingEnds { seat, run, answered } => {
+            WorldEvent::PingEnds { seat, run, answered } => {
                 if self.machines[seat].runs(run) {
                     self.give(seat, Input::Pinged { answered });
                 }
             }
-            Happening::StoreExecutes { seat, run, id, action } => {
+            WorldEvent::StoreExecutes { seat, run, id, action } => {
                 self.store_executes(seat, run, id, &action);
             }
-            Happening::StoreAnswers { seat, run, id, answer } => {
+            WorldEvent::StoreAnswers { seat, run, id, answer } => {
                 self.store_answers(seat, run, id, std::sync::Arc::unwrap_or_clone(answer));
             }
-            Happening::WatchdogBites { seat, boot } => {
+            WorldEvent::WatchdogBites { seat, boot } => {
                 let machine = &self.machines[seat];
                 if machine.boot != boot || !machine.powered || self.lacks(Assumption::Watchdog) {
                     return;
                 }
                 match machine.watchdog {
                     Some(_) if self.drbd.is_watchdog_stuck(seat) => {
-                        self.queue.push(self.now + SECOND, Happening::WatchdogBites { seat, boot });
+                        self.queue
+                            .push(self.now + SECOND, WorldEvent::WatchdogBites { seat, boot });
                     }
                     Some(at) if at <= self.now => {
                         self.power_off(seat, "the watchdog bites");
-                        self.queue.push(self.now + 4 * SECOND, Happening::PowerOn { seat });
+                        self.queue.push(self.now + 4 * SECOND, WorldEvent::PowerOn { seat });
                     }
-                    Some(at) => self.queue.push(at, Happening::WatchdogBites { seat, boot }),
+                    Some(at) => self.queue.push(at, WorldEvent::WatchdogBites { seat, boot }),
                     None => {}
                 }
             }
-            Happening::RolesTurn => self.roles_turn(),
-            Happening::Probe { seat, run, check, ends } => self.probe(seat, run, check, ends),
-            Happening::Reprobe { seat, run, check, request } => {
+            WorldEvent::RolesTurn => self.roles_turn(),
+            WorldEvent::Probe { seat, run, check, ends } => self.probe(seat, run, check, ends),
+            WorldEvent::Reprobe { seat, run, check, request } => {
                 self.reprobe(seat, run, check, request);
             }
-            Happening::ReadinessTurn => self.readiness_turn(),
-            Happening::DatabasesTurn => self.databases_turn(),
-            Happening::DrbdTurn => self.drbd_turn(),
-            Happening::PowerOn { seat } => self.boot(seat),
-            Happening::DaemonStarts { seat, boot } => {
+            WorldEvent::ReadinessTurn => self.readiness_turn(),
+            WorldEvent::DatabasesTurn => self.databases_turn(),
+            WorldEvent::DrbdTurn => self.drbd_turn(),
+            WorldEvent::PowerOn { seat } => self.boot(seat),
+            WorldEvent::DaemonStarts { seat, boot } => {
                 if self.machines[seat].boot == boot {
                     self.start_daemon(seat);
                 }
             }
-            Happening::DaemonDies { seat, run } => {
+            WorldEvent::DaemonDies { seat, run } => {
                 if self.machines[seat].runs(run) {
                     self.end_daemon(seat, "killed: it did not end in time");
                     self.machines[seat].daemon_ended = true;
                 }
             }
-            Happening::Thaws { seat } => self.thaws(seat),
-            Happening::Resumes { seat } => self.resumes(seat),
-            Happening::Strikes { fault } => self.strikes(fault),
-            Happening::FaultEnds { fault } => self.fault_ends(fault),
-            Happening::OperatorActs { act } => self.operator_acts(act),
-            Happening::LetGo { from, to } => {
-                for (at, datagram) in self.network.let_go(self.now, from, to) {
-                    self.queue.push(at, Happening::Arrives(datagram));
+            WorldEvent::Thaws { seat } => self.thaws(seat),
+            WorldEvent::Resumes { seat } => self.resumes(seat),
+            WorldEvent::FaultBegins { fault } => self.inject(fault),
+            WorldEvent::FaultEnds { fault } => self.fault_ends(fault),
+            WorldEvent::OperatorActs { act } => self.operator_acts(act),
+            WorldEvent::ReleaseHeld { from, to } => {
+                for (at, datagram) in self.network.release_held(self.now, from, to) {
+                    self.queue.push(at, WorldEvent::Arrives(datagram));
                 }
             }
-            Happening::Heals => self.heals(),
-            Happening::TidiesUp => self.tidies_up(),
-            Happening::Phase => self.phase(),
-            Happening::Weighs => {
+            WorldEvent::Heals => self.heals(),
+            WorldEvent::TidiesUp => self.tidies_up(),
+            WorldEvent::Phase => self.phase(),
+            WorldEvent::MemoryCheck => {
                 invariants::memory_is_bounded(self);
                 self.devices.forget_old(self.now);
-                self.ghost.forget_old();
-                self.queue.push(self.now + 20 * SECOND, Happening::Weighs);
+                self.truth.forget_old();
+                self.queue.push(self.now + 20 * SECOND, WorldEvent::MemoryCheck);
             }
         }
     }
@@ -232,7 +233,7 @@ impl World {
             return;
         }
         if !killed && self.drbd_call_waits(seat, child) {
-            let again = Happening::ChildEnds { seat, boot, child, killed };
+            let again = WorldEvent::ChildEnds { seat, boot, child, killed };
             return self.queue.push(self.now + 50 * MILLI, again);
         }
         let machine = &mut self.machines[seat];
@@ -240,7 +241,7 @@ impl World {
         else {
             return;
         };
-        self.ghost.resources_moved = true;
+        self.truth.resources_moved = true;
         self.database_call_ends(seat, &child, &mut result);
         self.mirror_call_ends(seat, &child, &mut result);
         self.drbd_call_ends(seat, &child, &mut result);
@@ -265,13 +266,13 @@ impl World {
 
         let key = self.identity(seat, &child.key);
         if !state.holds() {
-            self.ghost.started_on.remove(&key);
+            self.truth.started_on.remove(&key);
         }
         if machine.run != child.run || machine.daemon.is_none() {
             return;
         }
 
-        let before = self.ghost.beliefs.get(&key).copied().unwrap_or(Belief::Unknown);
+        let before = self.truth.beliefs.get(&key).copied().unwrap_or(Belief::Unknown);
         let belief = match (child.action, result.outcome) {
             (Action::Start, OpOutcome::Done) => Belief::Running,
             (Action::Stop, OpOutcome::Done) => Belief::Stopped,
@@ -286,7 +287,7 @@ impl World {
             (Action::Status, OpOutcome::TimedOut | OpOutcome::Cancelled) => before,
             _ => Belief::Doubtful,
         };
-        self.ghost.beliefs.insert(key, belief);
+        self.truth.beliefs.insert(key, belief);
         self.give(seat, Input::Finished { op: child.op, result });
     }
 
@@ -313,7 +314,7 @@ impl World {
             } else {
                 self.random.power.spread(4 * SECOND, 40 * SECOND)
             };
-            self.queue.push(self.now + wait, Happening::PowerOn { seat: target });
+            self.queue.push(self.now + wait, WorldEvent::PowerOn { seat: target });
         }
         self.moment(Trigger::FenceExecuted, by);
     }
@@ -376,9 +377,9 @@ impl World {
         self.trace.line(self.now, machine.id.as_str(), "thaws", format_args!(""));
         let backlog = std::mem::take(&mut machine.backlog);
         let clock_first = self.random.daemon.chance(500);
-        self.machines[seat].says_the_rest = true;
+        self.machines[seat].is_thawing = true;
         self.drain(seat);
-        self.machines[seat].says_the_rest = false;
+        self.machines[seat].is_thawing = false;
         if clock_first {
             self.give(seat, Input::Wake);
         }

@@ -24,8 +24,8 @@ use crate::models::observed_roles::Roles;
 use crate::models::operator::Operator;
 use crate::models::witness_store::Store;
 use crate::promises::coverage::Coverage;
-use crate::promises::ground_truth::{Ghost, Violation};
-use crate::queue::{Happening, Queue, Seat};
+use crate::promises::ground_truth::{GroundTruth, Violation};
+use crate::queue::{Queue, Seat, WorldEvent};
 use crate::random::Random;
 use crate::trace::Trace;
 use crm_collections::SortedMap;
@@ -52,11 +52,11 @@ pub struct World {
     pub operator: Operator,
     /// The log of agent calls. Only the random operator enables it.
     pub agent_log: Option<crate::models::agent_log::AgentLog>,
-    pub ghost: Ghost,
+    pub truth: GroundTruth,
     pub trace: Trace,
     pub diary: Diary,
     pub figures: Figures,
-    /// The configuration that the layout began with. `ghost` has the edited ones.
+    /// The configuration that the layout began with. `truth` has the edited ones.
     pub cluster: Arc<Cluster>,
     /// Links of every machine.
     pub links: u8,
@@ -168,7 +168,7 @@ impl World {
     ///
     /// # Errors
     /// As [`World::new`].
-    pub fn without_chance(plan: Plan, trace: Trace) -> Result<World, String> {
+    pub fn without_randomness(plan: Plan, trace: Trace) -> Result<World, String> {
         World::with(plan, trace, Random::least(), true)
     }
 
@@ -227,7 +227,7 @@ impl World {
             operator: Operator::default(),
             agent_log: None,
             planned_work: None,
-            ghost: Ghost::default(),
+            truth: GroundTruth::default(),
             trace,
             diary: Diary::default(),
             figures: Figures::default(),
@@ -256,16 +256,16 @@ impl World {
             phases: crate::promises::liveness::Phases::default(),
             plan,
         };
-        Arc::make_mut(&mut world.ghost.definitions).add(&record);
+        Arc::make_mut(&mut world.truth.definitions).add(&record);
         world.prepare();
         Ok(world)
     }
 
     /// Replaces all random streams and stops sealing packets, so that many different runs can start
     /// from one state.
-    pub fn draws_anew(&mut self, root: &Random) {
+    pub fn reseed(&mut self, root: &Random) {
         self.unsealed = true;
-        self.network.draws_anew(root.fork("network"));
+        self.network.reseed(root.fork("network"));
         self.store.random = root.fork("witness-store");
         self.random = Streams {
             disk: root.fork("disk"),
@@ -282,29 +282,29 @@ impl World {
             let drawn = self.random.power.below(2 * SECOND);
             let calm = self.plan.profile == Profile::Calm;
             let at = if calm { seat as u64 * 20 * MILLI } else { drawn };
-            self.queue.push(at, Happening::PowerOn { seat });
+            self.queue.push(at, WorldEvent::PowerOn { seat });
         }
         for fault in 0..self.plan.faults.len() {
-            self.queue.push(self.plan.faults[fault].at, Happening::Strikes { fault });
+            self.queue.push(self.plan.faults[fault].at, WorldEvent::FaultBegins { fault });
         }
         for act in 0..self.plan.acts.len() {
-            self.queue.push(self.plan.acts[act].at, Happening::OperatorActs { act });
+            self.queue.push(self.plan.acts[act].at, WorldEvent::OperatorActs { act });
         }
-        self.queue.push(self.plan.heals, Happening::Heals);
-        self.queue.push(30 * SECOND, Happening::Weighs);
+        self.queue.push(self.plan.heals, WorldEvent::Heals);
+        self.queue.push(30 * SECOND, WorldEvent::MemoryCheck);
         self.install_databases();
         self.install_drbd(|group| group.early_takeover);
         if !self.cluster.everywhere.is_empty() {
             self.enable_readiness();
         }
         if self.plan.layout.roles {
-            self.queue.push(SECOND, Happening::RolesTurn);
+            self.queue.push(SECOND, WorldEvent::RolesTurn);
         }
     }
 
     /// Handles the next event. Returns false if there is none, or if a promise has been violated.
     pub fn step(&mut self) -> bool {
-        if self.ghost.violation.is_some() {
+        if self.truth.violation.is_some() {
             return false;
         }
         let Some((at, what)) = self.queue.pop() else { return false };
@@ -312,7 +312,7 @@ impl World {
         self.figures.events += 1;
         self.figures.simulated = at;
         self.notice_dead_servers();
-        self.happen(what);
+        self.handle_event(what);
         self.update_mirrors();
         crate::promises::invariants::check(self);
         true
@@ -322,7 +322,7 @@ impl World {
     pub fn run_until(&mut self, until: Micros) -> Option<&Violation> {
         while self.queue.next_at().is_some_and(|at| at <= until) && self.step() {}
         self.now = self.now.max(until);
-        self.ghost.violation.as_ref()
+        self.truth.violation.as_ref()
     }
 
     pub fn boot(&mut self, seat: Seat) {
@@ -341,7 +341,7 @@ impl World {
         let drawn = self.random.power.between(50 * MILLI, 800 * MILLI);
         let calm = self.plan.profile == Profile::Calm;
         let at = self.in_step(self.now + if calm { 100 * MILLI } else { drawn }, seat);
-        self.queue.push(at, Happening::DaemonStarts { seat, boot });
+        self.queue.push(at, WorldEvent::DaemonStarts { seat, boot });
     }
 
     /// The time at which a start that is due at `at` happens on this machine.
@@ -374,9 +374,9 @@ impl World {
         }
         machine.agents.power_off();
         self.drbd.power_off(seat);
-        self.ghost.started_on.retain(|(at, _, _), _| *at != seat);
-        self.ghost.resources_moved = true;
-        self.ghost.beliefs.retain(|(at, _, _), _| *at != seat);
+        self.truth.started_on.retain(|(at, _, _), _| *at != seat);
+        self.truth.resources_moved = true;
+        self.truth.beliefs.retain(|(at, _, _), _| *at != seat);
     }
 
     /// Ends the daemon. The machine and its resources keep running.
@@ -390,7 +390,7 @@ impl World {
         machine.frozen_until = None;
         machine.backlog.clear();
         machine.disk.crash(&mut self.random.disk);
-        self.ghost.beliefs.retain(|(at, _, _), _| *at != seat);
+        self.truth.beliefs.retain(|(at, _, _), _| *at != seat);
     }
 
     /// systemd starts the daemon. Open calls of an earlier one are killed first, and waited for
@@ -408,9 +408,9 @@ impl World {
                 machine.agents.mark_cancelled(child);
                 let at = self.now + machine.agents.kill_takes(&mut self.random.agents);
                 gone = gone.max(at);
-                self.queue.push(at, Happening::ChildEnds { seat, boot, child, killed: true });
+                self.queue.push(at, WorldEvent::ChildEnds { seat, boot, child, killed: true });
             }
-            self.queue.push(gone + MILLI, Happening::DaemonStarts { seat, boot });
+            self.queue.push(gone + MILLI, WorldEvent::DaemonStarts { seat, boot });
             return;
         }
         machine.run += 1;
@@ -470,8 +470,8 @@ impl World {
             "starts",
             format_args!("run {run} incarnation {incarnation} epoch {epoch} record {stamp}"),
         );
-        self.ghost.told.retain(|(at, _), _| *at != seat);
-        if let Some(lost) = self.ghost.lost.as_mut().filter(|lost| lost.node == seat) {
+        self.truth.told.retain(|(at, _), _| *at != seat);
+        if let Some(lost) = self.truth.lost.as_mut().filter(|lost| lost.node == seat) {
             lost.met = false;
         }
         if let Some(known) = self.devices.measured {
@@ -512,7 +512,7 @@ impl World {
             if let Some(output) = daemon.node.poll_output() {
                 self.play_output(seat, output);
             } else if let Some(input) = daemon.later.pop_front() {
-                machine.says_the_rest = false;
+                machine.is_thawing = false;
                 daemon.node.handle(machine.clock.read(self.now), input);
             } else {
                 break;
@@ -524,7 +524,7 @@ impl World {
         let at = machine.clock.when(deadline).max(self.now + ALARM_MIN);
         if daemon.wakes_at.is_none_or(|set| at < set || set <= self.now) {
             daemon.wakes_at = Some(at);
-            self.queue.push(at, Happening::Wake { seat, run });
+            self.queue.push(at, WorldEvent::Wake { seat, run });
         }
     }
 
@@ -536,8 +536,8 @@ impl World {
     /// The newest record that is known to be committed.
     #[must_use]
     pub fn newest_committed(&self) -> Option<(Stamp, &Record)> {
-        let (stamp, _) = self.ghost.committed.last_key_value()?;
-        Some((*stamp, &self.ghost.records.get(stamp)?.record))
+        let (stamp, _) = self.truth.committed.last_key_value()?;
+        Some((*stamp, &self.truth.records.get(stamp)?.record))
     }
 }
 

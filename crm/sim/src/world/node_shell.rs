@@ -8,7 +8,7 @@ use crate::models::fence::Device;
 use crate::models::machine::Daemon;
 use crate::promises::invariants;
 use crate::promises::observe;
-use crate::queue::{Datagram, Happening, Origin, Seat};
+use crate::queue::{Datagram, Origin, Seat, WorldEvent};
 use crate::world::World;
 use crate::world::planned_work::Work;
 use crate::world::sealed_packets::Opened;
@@ -68,7 +68,7 @@ impl World {
                     machine.agents.mark_cancelled(child);
                     let at = self.now + machine.agents.kill_takes(&mut self.random.agents);
                     let boot = machine.boot;
-                    self.queue.push(at, Happening::ChildEnds { seat, boot, child, killed: true });
+                    self.queue.push(at, WorldEvent::ChildEnds { seat, boot, child, killed: true });
                 }
             }
             Output::Fence { request, target, device, order: what } => {
@@ -77,7 +77,7 @@ impl World {
                 self.figures.fences += u64::from(cuts);
                 // A fencing is judged by the peers that were reachable at its decision. A thawed
                 // daemon decided before the freeze.
-                if cuts && !self.machines[seat].says_the_rest {
+                if cuts && !self.machines[seat].is_thawing {
                     invariants::a_minority_fences_nobody(self, seat, target);
                 }
                 let run = self.machines[seat].run;
@@ -106,7 +106,7 @@ impl World {
                     _ => u64::MAX,
                 };
                 if let Some(at) = course.executes.filter(|at| told(*at) <= ends) {
-                    self.queue.push(at, Happening::FenceExecutes { order });
+                    self.queue.push(at, WorldEvent::FenceExecutes { order });
                 } else if let Some(request) = self.devices.requests.get_mut(&order) {
                     request.executes = None;
                 }
@@ -118,7 +118,7 @@ impl World {
                 let off = course.off && tells;
                 let waits = if cuts && off { unavoidable_wait(&device).as_micros() } else { 0 };
                 let reports = course.reports.max(self.now + waits);
-                self.queue.push(reports, Happening::FenceReports { order, off });
+                self.queue.push(reports, WorldEvent::FenceReports { order, off });
                 self.trace.note(&[5, seat as u64, target as u64, self.now]);
                 let (by, at) = (self.machines[seat].id.clone(), self.machines[target].id.clone());
                 let word = if cuts { "fence" } else { "looks" };
@@ -133,14 +133,14 @@ impl World {
             }
             Output::PowerOn { target } => {
                 if let Some(seat) = self.seat_of(&target) {
-                    self.queue.push(self.now + SECOND, Happening::PowerOn { seat });
+                    self.queue.push(self.now + SECOND, WorldEvent::PowerOn { seat });
                 }
             }
             Output::Ping { .. } => {
                 let run = self.machines[seat].run;
                 let answered = !self.pings_fail;
                 let at = self.now + if answered { MILLI } else { SECOND };
-                self.queue.push(at, Happening::PingEnds { seat, run, answered });
+                self.queue.push(at, WorldEvent::PingEnds { seat, run, answered });
             }
             Output::ProbeAddresses { request, addresses } => {
                 let finding = self.probe_addresses(seat, &addresses);
@@ -191,7 +191,7 @@ impl World {
     }
 
     fn send(&mut self, from: Seat, to: &Destination, packet: &Packet, minor: u8) {
-        let (packet, minor) = self.spoken(from, packet, minor);
+        let (packet, minor) = self.as_sent(from, packet, minor);
         let packet = packet.as_ref();
         observe::packet(self, from, packet);
         self.diary.says(from, &self.machines[from].id, packet);
@@ -236,7 +236,7 @@ impl World {
                     Datagram { from, to: target, link, bytes, origin, damaged: false, said };
                 self.figures.datagrams += 1;
                 for (at, datagram) in self.network.send(self.now, datagram, rare) {
-                    self.queue.push(at, Happening::Arrives(datagram));
+                    self.queue.push(at, WorldEvent::Arrives(datagram));
                 }
             }
         }
@@ -271,7 +271,7 @@ impl World {
             ),
         );
         let at = machine.disk.write(self.now, &mut self.random.disk, write, stored);
-        self.queue.push(at, Happening::Synced { seat, run, write, failed });
+        self.queue.push(at, WorldEvent::Synced { seat, run, write, failed });
         self.moment(Trigger::Writes, seat);
     }
 
@@ -290,10 +290,10 @@ impl World {
             machine.agents.mark_misconfigured(child);
         }
         if let Some(at) = course.ends {
-            self.queue.push(at, Happening::ChildEnds { seat, boot, child, killed: false });
+            self.queue.push(at, WorldEvent::ChildEnds { seat, boot, child, killed: false });
         }
-        self.queue.push(course.times_out, Happening::ChildTimesOut { seat, boot, child });
-        self.ghost.resources_moved = true;
+        self.queue.push(course.times_out, WorldEvent::ChildTimesOut { seat, boot, child });
+        self.truth.resources_moved = true;
         let Operation { group, resource, action, .. } = operation;
         self.trace.note(&[8, seat as u64, self.now, *action as u64]);
         if *action != Action::Status {
@@ -329,7 +329,7 @@ impl World {
                     );
                 }
                 if machine.watchdog.replace(self.now + margin).is_none() {
-                    self.queue.push(self.now + margin, Happening::WatchdogBites { seat, boot });
+                    self.queue.push(self.now + margin, WorldEvent::WatchdogBites { seat, boot });
                 }
                 let daemon = machine.daemon.as_mut();
                 if daemon.is_some_and(|daemon| !std::mem::replace(&mut daemon.watchdog_open, true))
@@ -371,7 +371,7 @@ impl World {
             // systemd: Restart=on-failure.
             let at = self.now + self.random.power.between(SECOND, 3 * SECOND);
             let at = self.in_step(at, seat);
-            self.queue.push(at, Happening::DaemonStarts { seat, boot });
+            self.queue.push(at, WorldEvent::DaemonStarts { seat, boot });
         }
     }
 }

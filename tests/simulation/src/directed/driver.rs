@@ -5,7 +5,7 @@ use crm_core::types::id::Stamp;
 use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::faults::{Fault, Kind, Wish};
 use crm_sim::models::network::{Path, Sort};
-use crm_sim::queue::{Happening, Seat};
+use crm_sim::queue::{Seat, WorldEvent};
 use crm_sim::random::Random;
 use crm_sim::world::World;
 
@@ -13,7 +13,7 @@ use crm_sim::world::World;
 /// condition never holds or a promise is violated, which ends the plan.
 pub(super) struct Driver {
     pub(super) world: World,
-    pub(super) dice: Random,
+    pub(super) rng: Random,
 }
 
 impl Driver {
@@ -36,18 +36,18 @@ impl Driver {
 
     /// A random time between `least` and twice that time.
     pub(super) fn about(&mut self, least: Micros) -> Micros {
-        self.dice.between(least, 2 * least + 1)
+        self.rng.between(least, 2 * least + 1)
     }
 
     /// Injects a fault, which ends when it is repaired or after `lasts`.
-    pub(super) fn strikes(&mut self, kind: Kind, lasts: Micros) -> usize {
+    pub(super) fn inject(&mut self, kind: Kind, lasts: Micros) -> usize {
         let number = self.world.plan.faults.len();
         self.world.plan.faults.push(Fault { at: self.world.now, lasts, kind });
-        self.world.strikes(number);
+        self.world.inject(number);
         number
     }
 
-    /// Ends a fault that [`Driver::strikes`] began.
+    /// Ends a fault that [`Driver::inject`] began.
     pub(super) fn repairs(&mut self, number: usize) {
         let now = self.world.now;
         if let Some(fault) = self.world.plan.faults.get_mut(number) {
@@ -58,7 +58,7 @@ impl Driver {
 
     /// Switches a machine on that a crash has left off.
     pub(super) fn powers_on(&mut self, seat: Seat) {
-        self.world.queue.push(self.world.now, Happening::PowerOn { seat });
+        self.world.queue.push(self.world.now, WorldEvent::PowerOn { seat });
     }
 
     /// Cuts all links between the two sides.
@@ -68,17 +68,17 @@ impl Driver {
                 .iter()
                 .flat_map(|b| [(*a, *b), (*b, *a)].map(|(from, to)| Path { from, to, link: None }))
         });
-        self.strikes(Kind::Cut(paths.collect()), FOR_LONG)
+        self.inject(Kind::Cut(paths.collect()), FOR_LONG)
     }
 
     /// Drops the messages of one sort in one direction.
     pub(super) fn loses(&mut self, from: Seat, to: Seat, sort: Sort) -> usize {
-        self.strikes(Kind::Lose { from, to, sort }, FOR_LONG)
+        self.inject(Kind::Lose { from, to, sort }, FOR_LONG)
     }
 
     /// Delivers the packets that are held back in one direction, in any order.
-    pub(super) fn lets_go(&mut self, from: Seat, to: Seat) {
-        self.world.queue.push(self.world.now, Happening::LetGo { from, to });
+    pub(super) fn release_held(&mut self, from: Seat, to: Seat) {
+        self.world.queue.push(self.world.now, WorldEvent::ReleaseHeld { from, to });
     }
 
     /// Repeats an operator's command on this node until the command succeeds.
@@ -118,13 +118,13 @@ impl Driver {
 
     /// Picks one of these seats at random.
     pub(super) fn one_of(&mut self, seats: &[Seat]) -> Option<Seat> {
-        seats.get(self.dice.index(seats.len())).copied()
+        seats.get(self.rng.index(seats.len())).copied()
     }
 }
 
 /// The node that wrote the first record of the newest epoch.
 pub(super) fn leader(world: &World) -> Option<Seat> {
-    world.ghost.coordinators.last_key_value().map(|(_, (seat, _))| *seat)
+    world.truth.coordinators.last_key_value().map(|(_, (seat, _))| *seat)
 }
 
 pub(super) fn committed(world: &World) -> Stamp {

@@ -26,7 +26,7 @@ use crate::run::{Keep, NO_PANIC, Verdict, catch_panic, finish};
 use crm_sim::clock::{Micros, SECOND};
 use crm_sim::faults::plan::{Begin, Plan, Profile};
 use crm_sim::layouts::Layout;
-use crm_sim::queue::Happening;
+use crm_sim::queue::WorldEvent;
 use crm_sim::random::Random;
 use crm_sim::world::World;
 use driver::Driver;
@@ -65,8 +65,8 @@ impl Course {
             last_blow: None,
             breaks: None,
         };
-        let dice = Random::new(seed).fork("directed").fork(self.name());
-        let mut driver = Driver { world: World::new(plan, keep.trace())?, dice };
+        let rng = Random::new(seed).fork("directed").fork(self.name());
+        let mut driver = Driver { world: World::new(plan, keep.trace())?, rng };
         let led = catch_panic(|| self.drive(&mut driver)).unwrap_or_else(|message| {
             driver.world.blame(NO_PANIC, message);
             None
@@ -76,7 +76,7 @@ impl Course {
         let end = if led.is_some() { "the course is run" } else { "the course ends here" };
         world.trace.line(world.now, "*", "directed", format_args!("{end}"));
         world.plan.heals = world.now;
-        world.queue.push(world.now, Happening::Heals);
+        world.queue.push(world.now, WorldEvent::Heals);
         let plan = world.plan.clone();
         Ok((plan, Verdict { led: led.is_some(), ..finish(world) }))
     }

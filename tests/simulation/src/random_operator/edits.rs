@@ -11,7 +11,7 @@ const GROUPS_MAX: usize = 5;
 const SERVICES_MAX: usize = 2;
 
 pub(super) struct Editor {
-    pub(super) dice: Random,
+    pub(super) rng: Random,
     setup: Setup,
     /// The constraints between groups that it draws from.
     ties: &'static [Tie],
@@ -19,12 +19,12 @@ pub(super) struct Editor {
 }
 
 impl Editor {
-    pub(super) fn new(dice: Random, setup: Setup) -> Editor {
+    pub(super) fn new(rng: Random, setup: Setup) -> Editor {
         let ties: &[Tie] = match setup {
             Setup::Plain => &[Tie::RunsWith, Tie::StartsAfter, Tie::Avoids],
             _ => &[Tie::RunsWith, Tie::StartsAfter, Tie::Requires, Tie::Avoids],
         };
-        Editor { dice, setup, ties, last_number: 0 }
+        Editor { rng, setup, ties, last_number: 0 }
     }
 
     fn number(&mut self) -> u64 {
@@ -33,17 +33,17 @@ impl Editor {
     }
 
     pub(super) fn pick<T: Clone>(&mut self, all: &[T]) -> Option<T> {
-        all.get(self.dice.index(all.len())).cloned()
+        all.get(self.rng.index(all.len())).cloned()
     }
 
     fn resource(&mut self) -> Resource {
-        let agent = if self.dice.chance(300) { Agent::Script } else { Agent::Step };
+        let agent = if self.rng.chance(300) { Agent::Script } else { Agent::Step };
         Resource::new(self.number(), agent)
     }
 
     fn group(&mut self) -> Unit {
         let mut group = self.unit('g');
-        if self.setup.is_pair() && self.dice.chance(600) {
+        if self.setup.is_pair() && self.rng.chance(600) {
             match self.setup {
                 Setup::Replicated => {
                     group.resources.insert(0, Resource::new(self.number(), Agent::Disk))
@@ -84,9 +84,9 @@ impl Editor {
 
     fn edit_once(&mut self, draft: &mut Draft) -> Option<()> {
         let (nodes, count) = (draft.nodes(), draft.groups.len());
-        let (one, other) = (self.dice.index(count), self.dice.index(count));
-        let service = self.dice.index(draft.services.len());
-        match self.dice.below(40) {
+        let (one, other) = (self.rng.index(count), self.rng.index(count));
+        let service = self.rng.index(draft.services.len());
+        match self.rng.below(40) {
             _ if count < 2 => draft.groups.push(self.group()),
             0..3 if count < GROUPS_MAX => draft.groups.insert(one, self.group()),
             0..4 => _ = draft.groups.remove(one),
@@ -107,7 +107,7 @@ impl Editor {
             19 => draft.groups[one].fails_back ^= true,
 
             20..22 => {
-                let at = self.dice.index(draft.groups[one].resources.len() + 1);
+                let at = self.rng.index(draft.groups[one].resources.len() + 1);
                 draft.groups[one].resources.insert(at, self.resource());
                 draft.groups[one].resources.truncate(3);
             }
@@ -115,7 +115,7 @@ impl Editor {
             23 => _ = draft.groups[one].resources.pop(),
             24..26 => {
                 let mut moved = draft.groups[one].resources.pop()?;
-                moved.version += self.dice.below(2) * u64::from(moved.agent == Agent::Step);
+                moved.version += self.rng.below(2) * u64::from(moved.agent == Agent::Step);
                 draft.groups[other].resources.push(moved);
             }
             26..34 => self.edit_unit(&mut draft.groups[one], nodes)?,
@@ -128,14 +128,14 @@ impl Editor {
     /// Makes one resource of a group fail everywhere, or adds one that does. Returns whether the
     /// cluster can deal with that without a stop: the checks see it, or it is appended.
     pub(super) fn slip(&mut self, draft: &mut Draft) -> Option<bool> {
-        let group = self.dice.index(draft.groups.len());
+        let group = self.rng.index(draft.groups.len());
         let resources = &mut draft.groups.get_mut(group)?.resources;
-        let at = self.dice.index(resources.len() + 1);
+        let at = self.rng.index(resources.len() + 1);
         let is_appended = at == resources.len();
-        if is_appended || resources[at].agent != Agent::Step || self.dice.chance(300) {
+        if is_appended || resources[at].agent != Agent::Step || self.rng.chance(300) {
             resources.insert(at, Resource::new(self.number(), Agent::Step));
         }
-        let is_seen = self.dice.chance(500);
+        let is_seen = self.rng.chance(500);
         resources[at].version = self.number() * 2 + u64::from(!is_seen);
         resources[at].fails_on = Some("all");
         Some(is_seen || is_appended)
@@ -144,22 +144,22 @@ impl Editor {
     fn edit_database(&mut self, draft: &mut Draft) -> Option<()> {
         let nodes = draft.nodes();
         let database = draft.database.as_mut()?;
-        if self.dice.chance(500) {
+        if self.rng.chance(500) {
             draft.database_version += 1;
         } else {
             database.prefer = vec![self.pick(nodes)?];
-            database.fails_back = self.dice.chance(500);
+            database.fails_back = self.rng.chance(500);
         }
         Some(())
     }
 
     fn edit_unit(&mut self, unit: &mut Unit, nodes: &[&'static str]) -> Option<()> {
-        let kind = self.dice.below(10);
+        let kind = self.rng.below(10);
         if kind < 3 {
             unit.prefer = nodes.to_vec();
-            unit.prefer.rotate_left(self.dice.index(nodes.len()));
-            unit.prefer.truncate(1 + self.dice.index(nodes.len()));
-            unit.only_preferred = self.dice.chance(300);
+            unit.prefer.rotate_left(self.rng.index(nodes.len()));
+            unit.prefer.truncate(1 + self.rng.index(nodes.len()));
+            unit.only_preferred = self.rng.chance(300);
             return Some(());
         }
 
@@ -167,7 +167,7 @@ impl Editor {
         if kind < 6 {
             unit.name = format!("{}{}", &unit.name[..1], self.number());
         }
-        let at = self.dice.index(unit.resources.len());
+        let at = self.rng.index(unit.resources.len());
         let resource =
             unit.resources.get_mut(at).filter(|it| kind >= 5 && it.agent == Agent::Step)?;
         resource.version = self.number();
@@ -199,20 +199,20 @@ impl Editor {
                 .filter(|_| !status.cluster_stopped)
                 .map(|it| Command::Start { group: GroupId::new(&it.name) }),
         );
-        if self.dice.chance(300 * undoing.len() as u64) {
+        if self.rng.chance(300 * undoing.len() as u64) {
             return self.pick(&undoing);
         }
 
         let group = GroupId::new(&self.pick(&Vec::from_iter(draft.units()))?.name);
         let node = NodeId::new(self.pick(draft.nodes())?);
-        Some(match self.dice.below(30) {
+        Some(match self.rng.below(30) {
             0..4 => Command::Stop { group },
             4..8 => Command::Restart { group },
-            8..17 => Command::Migrate { group, to: self.dice.chance(600).then_some(node) },
+            8..17 => Command::Migrate { group, to: self.rng.chance(600).then_some(node) },
             17..22 => Command::Standby { node },
             22..25 => Command::Clear {
-                group: self.dice.chance(600).then_some(group),
-                node: self.dice.chance(200).then_some(node),
+                group: self.rng.chance(600).then_some(group),
+                node: self.rng.chance(200).then_some(node),
             },
             25..28 => Command::Maintain { group, on: true, lasts: None },
             28 => Command::Maintenance { on: true, lasts: None },

@@ -15,25 +15,25 @@ impl<C: Operated> Operator<'_, C> {
     pub(super) fn guarded_edit(&mut self, before: Moment) -> Result<Moment, Finding> {
         let before = self.tidy_up(before)?;
         let mut draft = before.draft.clone();
-        let is_only_a_slip = self.editor.dice.chance(400);
+        let is_only_a_slip = self.editor.rng.chance(400);
         if !is_only_a_slip {
             draft = self.editor.edit(&draft);
         }
-        let has_slip = is_only_a_slip || self.editor.dice.chance(400);
+        let has_slip = is_only_a_slip || self.editor.rng.chance(400);
         let is_harmless = has_slip && self.editor.slip(&mut draft) == Some(true) && is_only_a_slip;
 
         let command = self.apply(&draft, Some(LIMIT));
-        let node = NODES[self.editor.dice.index(2)];
+        let node = NODES[self.editor.rng.index(2)];
         let preview = self.cluster.preview(node, &command);
         if text_of(self.cluster, &draft) == text_of(self.cluster, &before.draft)
             || !self.cluster.execute(node, &command)
         {
             return Ok(before);
         }
-        let has_fault = self.editor.dice.chance(self.faults * 5);
+        let has_fault = self.editor.rng.chance(self.faults * 5);
         if has_fault {
             let victim = self.editor.pick(before.draft.nodes()).unwrap_or(node);
-            self.cluster.disturb(victim, &mut self.editor.dice);
+            self.cluster.disturb(victim, &mut self.editor.rng);
         }
 
         // Another edit on probation is refused until this one has been judged.

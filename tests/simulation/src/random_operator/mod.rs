@@ -47,12 +47,12 @@ pub trait Operated {
     /// Whether it was accepted.
     fn execute(&mut self, node: &str, command: &Command) -> bool;
     /// Injects a fault, and repairs it.
-    fn disturb(&mut self, node: &str, dice: &mut Random);
+    fn disturb(&mut self, node: &str, rng: &mut Random);
     /// Switches a node off for a while, if it can. Returns the preview of that, and what ran
     /// meanwhile.
     fn lose(&mut self, node: &str) -> Option<(Preview, Vec<Instance>)>;
     /// Lets a moment pass, which may end in the middle of a change.
-    fn hesitate(&mut self, dice: &mut Random);
+    fn hesitate(&mut self, rng: &mut Random);
     /// Gives the cluster time for its retries.
     fn idle(&mut self);
     /// Waits until [`is_at_rest`] has held for a while. `None` if that does not happen.
@@ -137,7 +137,7 @@ impl<C: Operated> Operator<'_, C> {
             let (command, draft) = draw(self.cluster, &mut self.editor, &before, &previous);
             // The last node may be the one that is removed or added.
             let nodes = draft.nodes().len().min(before.draft.nodes().len());
-            let node = NODES[self.editor.dice.index(nodes)];
+            let node = NODES[self.editor.rng.index(nodes)];
             let after = self.give_command(&before, node, &command, &draft)?;
 
             if after.draft != before.draft {
@@ -159,17 +159,17 @@ impl<C: Operated> Operator<'_, C> {
     ) -> Result<Moment, Finding> {
         let preview = self.cluster.preview(node, command);
         let is_accepted = self.cluster.execute(node, command);
-        let dice = &mut self.editor.dice;
-        let has_fault = dice.chance(self.faults);
+        let rng = &mut self.editor.rng;
+        let has_fault = rng.chance(self.faults);
         let machines = NODES.len() - usize::from(draft.setup.is_pair());
-        let victim = has_fault.then(|| NODES[dice.index(machines)]);
+        let victim = has_fault.then(|| NODES[rng.index(machines)]);
         if let Some(victim) = victim {
-            self.cluster.disturb(victim, dice);
+            self.cluster.disturb(victim, rng);
             // An interrupted call counts as a failure.
             self.cluster.settle();
             self.cluster.execute(node, &Command::Clear { group: None, node: None });
         }
-        let is_hurried = is_accepted && !has_fault && dice.chance(HURRIED);
+        let is_hurried = is_accepted && !has_fault && rng.chance(HURRIED);
         let second = is_hurried.then(|| self.interrupt(before, node, draft)).flatten();
 
         let mut after = observe(self.cluster, &[&before.draft, draft])?.following(before);
@@ -228,7 +228,7 @@ impl<C: Operated> Operator<'_, C> {
         node: &str,
         draft: &Draft,
     ) -> Option<(Command, Preview)> {
-        self.cluster.hesitate(&mut self.editor.dice);
+        self.cluster.hesitate(&mut self.editor.rng);
         let command = self.editor.command(draft, &before.status)?;
         let preview = self.cluster.preview(node, &command)?;
         self.cluster.execute(node, &command).then_some((command, preview))
@@ -251,10 +251,10 @@ impl<C: Operated> Operator<'_, C> {
 
     /// Now and then time passes, a node is lost for a while, or a link breaks or is repaired.
     fn between_commands(&mut self, before: Moment, node: &'static str) -> Result<Moment, Finding> {
-        let dice = &mut self.editor.dice;
+        let rng = &mut self.editor.rng;
         let later = |cluster: &mut C| Ok(observe(cluster, &[&before.draft])?.following(&before));
 
-        if dice.chance(if before.is_troubled() { 100 } else { 5 }) {
+        if rng.chance(if before.is_troubled() { 100 } else { 5 }) {
             self.cluster.idle();
             let after = later(self.cluster)?;
             self.step(&before, &after, false)?.judge_idle()?;
@@ -262,7 +262,7 @@ impl<C: Operated> Operator<'_, C> {
         }
 
         if before.survives_a_loss()
-            && dice.chance(self.faults / 5)
+            && rng.chance(self.faults / 5)
             && let Some((preview, running)) = self.cluster.lose(node)
         {
             let meanwhile = Moment { running, ..before.clone() };
@@ -272,7 +272,7 @@ impl<C: Operated> Operator<'_, C> {
             return Ok(after);
         }
 
-        if before.draft.setup.has_bad_links() && dice.chance(120) {
+        if before.draft.setup.has_bad_links() && rng.chance(120) {
             let bad_link = before.bad_link.xor(Some(node));
             self.cluster.set_bad_link(bad_link);
             let after = Moment { bad_link, ..later(self.cluster)? };
@@ -308,7 +308,7 @@ fn draw(
 ) -> (Command, Draft) {
     loop {
         let mut draft = now.draft.clone();
-        match editor.dice.below(20) {
+        match editor.rng.below(20) {
             0 => draft = previous.clone(),
             1 if now.is_troubled() => draft = previous.clone(),
             2 if now.is_troubled() => draft.repair(),

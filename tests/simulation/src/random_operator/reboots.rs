@@ -25,7 +25,7 @@ const UNNOTICED: Micros = 10 * SECOND;
 
 struct Run<'a, 'w> {
     cluster: &'a mut Simulated<'w>,
-    dice: &'a mut Random,
+    rng: &'a mut Random,
     served: SortedSet<GroupId>,
     fault_at: Option<Micros>,
     is_disturbed: bool,
@@ -34,15 +34,15 @@ struct Run<'a, 'w> {
     rebooted: Vec<Seat>,
 }
 
-pub(super) fn run(cluster: &mut Simulated<'_>, dice: &mut Random) -> Result<(), Finding> {
+pub(super) fn run(cluster: &mut Simulated<'_>, rng: &mut Random) -> Result<(), Finding> {
     let mut text = cluster.config().replace("    only_preferred: true\n", "");
-    if dice.chance(500) {
+    if rng.chance(500) {
         text = text.replace("    resources:\n", "    drain: 3s\n    resources:\n");
     }
     text += "reboot: {update: upgrade, timeout: 90s}\n";
     cluster.set_bad_link(None);
     cluster.execute(NODES[0], &Command::Apply { text, base: None, options: None });
-    for node in NODES.into_iter().filter(|_| dice.chance(900)) {
+    for node in NODES.into_iter().filter(|_| rng.chance(900)) {
         cluster.execute(NODES[0], &Command::Online { node: node.into() });
     }
 
@@ -52,11 +52,11 @@ pub(super) fn run(cluster: &mut Simulated<'_>, dice: &mut Random) -> Result<(), 
             cluster.world.figures.coverage.count(COMPLETES, Some("it was refused"));
             return Ok(());
         }
-        let fault_at = has_faults.then(|| cluster.world.now + dice.below(70 * SECOND));
+        let fault_at = has_faults.then(|| cluster.world.now + rng.below(70 * SECOND));
         let (answers, rebooted) = Default::default();
         let mut run = Run {
             cluster,
-            dice,
+            rng,
             served: served(&before),
             fault_at,
             is_disturbed: false,
@@ -131,7 +131,7 @@ impl Run<'_, '_> {
     fn answer(&mut self, seat: Seat, within: Micros, input: Input) {
         let world = &self.cluster.world;
         self.answers.push((
-            world.now + self.dice.spread(MILLI, within),
+            world.now + self.rng.spread(MILLI, within),
             seat,
             world.machines[seat].run,
             input,
@@ -140,18 +140,18 @@ impl Run<'_, '_> {
 
     fn disturb(&mut self) {
         self.is_disturbed = true;
-        let seat = self.dice.index(self.cluster.world.machines.len());
-        if self.dice.chance(150) {
+        let seat = self.rng.index(self.cluster.world.machines.len());
+        if self.rng.chance(150) {
             self.cluster.world.submit(seat, Command::CancelReboot);
         } else {
-            let kind = self.cluster.draw_fault(seat, self.dice);
-            self.cluster.strike(kind, self.dice.spread(100 * MILLI, 40 * SECOND));
+            let kind = self.cluster.draw_fault(seat, self.rng);
+            self.cluster.strike(kind, self.rng.spread(100 * MILLI, 40 * SECOND));
         }
     }
 
     fn carry_out(&mut self, seat: Seat, order: &RebootOrder) -> Result<(), Finding> {
         self.judge_order(seat)?;
-        let fails = self.fault_at.is_some() && self.dice.chance(60);
+        let fails = self.fault_at.is_some() && self.rng.chance(60);
         self.is_disturbed |= fails;
         if order.step == RebootStep::Updating {
             let error = fails.then(|| "the update has failed".to_owned());

@@ -22,7 +22,7 @@ const QUIET: Micros = 2500 * MILLI;
 /// Odd seeds have faults.
 pub(crate) fn run(world: &mut World, setup: Setup) -> Option<()> {
     let seed = world.plan.seed;
-    world.draws_anew(&Random::new(seed));
+    world.reseed(&Random::new(seed));
     world.machines.iter_mut().for_each(|it| (it.former, it.was_former) = (false, false));
     world.agent_log = Some(AgentLog::default());
     world.phases.done = true;
@@ -61,12 +61,12 @@ impl Simulated<'_> {
 
     pub(super) fn strike(&mut self, kind: Kind, lasts: Micros) {
         self.world.plan.faults.push(Fault { at: self.world.now, lasts, kind });
-        self.world.strikes(self.world.plan.faults.len() - 1);
+        self.world.inject(self.world.plan.faults.len() - 1);
     }
 
-    pub(super) fn draw_fault(&self, seat: Seat, dice: &mut Random) -> Kind {
+    pub(super) fn draw_fault(&self, seat: Seat, rng: &mut Random) -> Kind {
         let paths = (0..self.world.machines.len()).flat_map(|other| [(seat, other), (other, seat)]);
-        match dice.below(4) {
+        match rng.below(4) {
             0 => Kind::Crash { seat },
             1 => Kind::DaemonCrash { seat },
             2 => Kind::Freeze { seat },
@@ -94,7 +94,7 @@ impl Simulated<'_> {
     }
 
     fn status(&self) -> Option<Status> {
-        let (_, (seat, _)) = self.world.ghost.coordinators.last_key_value()?;
+        let (_, (seat, _)) = self.world.truth.coordinators.last_key_value()?;
         let machine = &self.world.machines[*seat];
         Some(machine.daemon.as_ref()?.node.status(machine.clock.read(self.world.now)))
     }
@@ -132,10 +132,10 @@ impl Operated for Simulated<'_> {
         matches!(self.world.operator.answer(request), Some(Outcome::Done { .. }))
     }
 
-    fn disturb(&mut self, node: &str, dice: &mut Random) {
-        let (seat, lasts) = (seat_of(node), dice.spread(100 * MILLI, 20 * SECOND));
-        let kind = self.draw_fault(seat, dice);
-        self.pass(dice.spread(MILLI, 4 * SECOND));
+    fn disturb(&mut self, node: &str, rng: &mut Random) {
+        let (seat, lasts) = (seat_of(node), rng.spread(100 * MILLI, 20 * SECOND));
+        let kind = self.draw_fault(seat, rng);
+        self.pass(rng.spread(MILLI, 4 * SECOND));
         self.strike(kind, lasts);
         self.pass(lasts);
     }
@@ -147,8 +147,8 @@ impl Operated for Simulated<'_> {
         Some((preview, self.running()))
     }
 
-    fn hesitate(&mut self, dice: &mut Random) {
-        self.pass(dice.spread(MILLI, 2 * SECOND));
+    fn hesitate(&mut self, rng: &mut Random) {
+        self.pass(rng.spread(MILLI, 2 * SECOND));
     }
 
     fn idle(&mut self) {

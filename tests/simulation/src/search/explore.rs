@@ -95,13 +95,13 @@ pub fn replay(world: &mut World, path: &[(u64, Twist)]) -> Option<Violation> {
             last = world.now;
             left.next();
         }
-        if let Some(violation) = &world.ghost.violation {
+        if let Some(violation) = &world.truth.violation {
             return Some(violation.clone());
         }
         if world.now > last + SETTLES {
             return complaint(world);
         }
-        if !world.step() && world.ghost.violation.is_none() {
+        if !world.step() && world.truth.violation.is_none() {
             return None;
         }
     }
@@ -142,7 +142,7 @@ impl Search {
         let (me, began) = (self.walks, world.now);
         let mut before = None;
         loop {
-            if let Some(violation) = world.ghost.violation.take() {
+            if let Some(violation) = world.truth.violation.take() {
                 return Some(violation);
             }
             if self.is_over() {
@@ -153,7 +153,7 @@ impl Search {
             if before.replace(state) == Some(state) {
                 self.found.events += 1;
                 if !world.step() {
-                    return world.ghost.violation.take();
+                    return world.truth.violation.take();
                 }
                 continue;
             }
@@ -209,7 +209,7 @@ impl Search {
             }
             self.found.length += u64::from(outermost);
             self.found.events += 1;
-            if !world.step() && world.ghost.violation.is_none() {
+            if !world.step() && world.truth.violation.is_none() {
                 return None;
             }
         }
@@ -243,7 +243,7 @@ fn complaint(world: &World) -> Option<Violation> {
         || !intents.standby.is_empty()
         || !record.failures.is_empty()
         // An operator decides which of two diverged histories to keep (H35).
-        || world.ghost.lost.is_some();
+        || world.truth.lost.is_some();
     if forbidden {
         return None;
     }

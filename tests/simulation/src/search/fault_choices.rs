@@ -7,7 +7,7 @@ use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::faults::assumptions::Assumption;
 use crm_sim::models::network::Path;
 use crm_sim::promises::invariants;
-use crm_sim::queue::{Happening, Seat};
+use crm_sim::queue::{Seat, WorldEvent};
 use crm_sim::world::World;
 
 /// One thing that goes wrong, at the event that would have come next.
@@ -139,7 +139,7 @@ fn within(world: &World, menu: Menu) -> Vec<Twist> {
     let Some((_, what)) = world.queue.peek() else { return Vec::new() };
     let mut all = Vec::new();
     match what {
-        Happening::Arrives(datagram) => {
+        WorldEvent::Arrives(datagram) => {
             let seat = datagram.to;
             if world.machines[seat].daemon.is_none() {
                 return all;
@@ -152,11 +152,11 @@ fn within(world: &World, menu: Menu) -> Vec<Twist> {
                 network(world, menu, &mut all);
             }
         }
-        Happening::Wake { seat, run } if world.machines[*seat].runs(*run) => {
+        WorldEvent::Wake { seat, run } if world.machines[*seat].runs(*run) => {
             machine(world, *seat, menu, &mut all);
             network(world, menu, &mut all);
         }
-        Happening::StoreExecutes { seat, action, .. } => {
+        WorldEvent::StoreExecutes { seat, action, .. } => {
             all.extend([Twist::Lose, Twist::Late { by: LATE }, Twist::StoreEmptied]);
             if matches!(**action, StoreAction::Write { .. }) {
                 all.extend([Twist::Late { by: LONG_AFTER }, Twist::Twice { after: LATE }]);
@@ -164,16 +164,16 @@ fn within(world: &World, menu: Menu) -> Vec<Twist> {
             machine(world, *seat, menu, &mut all);
             network(world, menu, &mut all);
         }
-        Happening::StoreAnswers { seat, run, .. } if world.machines[*seat].runs(*run) => {
+        WorldEvent::StoreAnswers { seat, run, .. } if world.machines[*seat].runs(*run) => {
             all.extend([Twist::Lose, Twist::Late { by: IN_TIME }, Twist::Late { by: LATE }]);
             machine(world, *seat, menu, &mut all);
             network(world, menu, &mut all);
         }
-        Happening::Synced { seat, run, .. } if world.machines[*seat].runs(*run) => {
+        WorldEvent::Synced { seat, run, .. } if world.machines[*seat].runs(*run) => {
             all.push(Twist::WriteFails);
             machine(world, *seat, menu, &mut all);
         }
-        Happening::ChildEnds { seat, boot, child, killed } => {
+        WorldEvent::ChildEnds { seat, boot, child, killed } => {
             let machines = &world.machines[*seat];
             if machines.boot == *boot && machines.agents.children().contains_key(child) {
                 if !killed {
@@ -182,7 +182,7 @@ fn within(world: &World, menu: Menu) -> Vec<Twist> {
                 machine(world, *seat, menu, &mut all);
             }
         }
-        Happening::FenceExecutes { order } => {
+        WorldEvent::FenceExecutes { order } => {
             if let Some(request) = world.devices.requests.get(order) {
                 all.extend([
                     Twist::FenceLost,
@@ -193,7 +193,7 @@ fn within(world: &World, menu: Menu) -> Vec<Twist> {
                 machine(world, request.by, menu, &mut all);
             }
         }
-        Happening::FenceReports { order, .. } => {
+        WorldEvent::FenceReports { order, .. } => {
             if let Some(request) = world.devices.requests.get(order) {
                 if request.executed.is_some() {
                     all.extend([Twist::Unreported, Twist::ReportedLate { by: SLOW }]);
@@ -289,7 +289,7 @@ fn strike(world: &mut World, twist: Twist, number: usize) {
                 world.machines[seat].disk.loses_what_is_not_synced();
             }
             world.power_off(seat, "crash");
-            world.queue.push(now + back, Happening::PowerOn { seat });
+            world.queue.push(now + back, WorldEvent::PowerOn { seat });
         }
         Twist::DaemonDies { seat, back, torn } => {
             if torn {
@@ -310,25 +310,25 @@ fn strike(world: &mut World, twist: Twist, number: usize) {
                 out.into_iter().chain(back)
             });
             world.network.cut(number, paths.collect());
-            world.queue.push(in_steps(now + lasts), Happening::FaultEnds { fault: number });
+            world.queue.push(in_steps(now + lasts), WorldEvent::FaultEnds { fault: number });
         }
         Twist::Cut { a, b, lasts } => {
             let paths = [(a, b), (b, a)].map(|(from, to)| Path { from, to, link: None });
             world.network.cut(number, paths.to_vec());
-            world.queue.push(in_steps(now + lasts), Happening::FaultEnds { fault: number });
+            world.queue.push(in_steps(now + lasts), WorldEvent::FaultEnds { fault: number });
         }
         Twist::Held { from, to, lasts } => {
             world.network.hold(from, to);
-            world.queue.push(in_steps(now + lasts), Happening::LetGo { from, to });
+            world.queue.push(in_steps(now + lasts), WorldEvent::ReleaseHeld { from, to });
         }
         Twist::Restored { seat, writes } => {
             world.power_off(seat, "crash");
             world.machines[seat].disk.goes_back(writes);
             // The restored node cannot know which epochs it has sent. The search checks instead
             // that no peer trusts the node any more.
-            world.ghost.epochs.remove(&seat);
-            world.ghost.votes.retain(|(voter, _, _), _| *voter != seat);
-            world.queue.push(now + SHORT, Happening::PowerOn { seat });
+            world.truth.epochs.remove(&seat);
+            world.truth.votes.retain(|(voter, _, _), _| *voter != seat);
+            world.queue.push(now + SHORT, WorldEvent::PowerOn { seat });
         }
         Twist::Paused { seat, lasts } => world.pauses(seat, now + lasts, true),
         _ => {}
@@ -350,16 +350,16 @@ fn bend(world: &mut World, twist: Twist) {
         (Twist::Twice { after }, what) => world.queue.push(at + after, what.clone()),
         (Twist::StoreEmptied, _) => world.store.empty(),
         (Twist::StoreRestored, _) => world.store.restore(1),
-        (Twist::WriteFails, Happening::Synced { failed, .. }) => *failed = true,
-        (Twist::Unreported, Happening::FenceReports { off, .. }) => *off = false,
-        (Twist::CallFails, Happening::ChildEnds { seat, child, .. }) => {
+        (Twist::WriteFails, WorldEvent::Synced { failed, .. }) => *failed = true,
+        (Twist::Unreported, WorldEvent::FenceReports { off, .. }) => *off = false,
+        (Twist::CallFails, WorldEvent::ChildEnds { seat, child, .. }) => {
             world.machines[*seat].agents.mark_failing(*child);
         }
-        (Twist::BootsAtOnce, Happening::FenceExecutes { order }) => {
+        (Twist::BootsAtOnce, WorldEvent::FenceExecutes { order }) => {
             let target = world.devices.requests.get(order).map(|request| request.target);
             if let Some(target) = target {
                 world.machines[target].boots_fast = true;
-                world.happen(what);
+                world.handle_event(what);
                 world.machines[target].boots_fast = false;
             }
             return;
@@ -367,7 +367,7 @@ fn bend(world: &mut World, twist: Twist) {
         _ => {}
     }
     world.figures.events += 1;
-    world.happen(what);
+    world.handle_event(what);
 }
 
 fn in_steps(at: Micros) -> Micros {

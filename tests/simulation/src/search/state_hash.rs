@@ -7,7 +7,7 @@ use crm_core::types::hashing::{EPOCHS, VERSIONS};
 use crm_sim::clock::Micros;
 use crm_sim::faults::assumptions::Assumption;
 use crm_sim::models::machine::Machine;
-use crm_sim::queue::{Datagram, Happening};
+use crm_sim::queue::{Datagram, WorldEvent};
 use crm_sim::world::World;
 use std::hash::{Hash, Hasher};
 
@@ -59,7 +59,7 @@ pub(crate) fn digest(world: &World, breaks: Option<Assumption>) -> u64 {
     }
     hasher.now = clock;
     for (at, what) in world.queue.in_order() {
-        happening(world, at, what, &mut hasher);
+        hash_event(world, at, what, &mut hasher);
     }
     network(world, &mut hasher);
     world.store.value().hash(&mut hasher);
@@ -86,14 +86,14 @@ fn counters(world: &World, machine: &Machine, hasher: &mut Canonical) {
 }
 
 /// Hashes a future event, unless the event would be ignored by now.
-fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical) {
+fn hash_event(world: &World, at: Micros, what: &WorldEvent, hasher: &mut Canonical) {
     let kind = std::mem::discriminant(what);
     let put = |hasher: &mut Canonical| {
         kind.hash(hasher);
         hasher.moment(Some(at), world.now);
     };
     match what {
-        Happening::Wake { seat, run } => {
+        WorldEvent::Wake { seat, run } => {
             let machine = &world.machines[*seat];
             let wakes_at = machine.daemon.as_ref().and_then(|daemon| daemon.wakes_at);
             if machine.run == *run && wakes_at == Some(at) {
@@ -101,20 +101,20 @@ fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical
                 seat.hash(hasher);
             }
         }
-        Happening::Arrives(Datagram { from, to, link, said, .. }) => {
+        WorldEvent::Arrives(Datagram { from, to, link, said, .. }) => {
             put(hasher);
             (from, to, link).hash(hasher);
             if let Some(said) = said {
                 (said.incarnation, &said.packet).hash(hasher);
             }
         }
-        Happening::Synced { seat, run, failed, .. } => {
+        WorldEvent::Synced { seat, run, failed, .. } => {
             if world.machines[*seat].runs(*run) {
                 put(hasher);
                 (seat, failed).hash(hasher);
             }
         }
-        Happening::ChildEnds { seat, boot, child, killed } => {
+        WorldEvent::ChildEnds { seat, boot, child, killed } => {
             if world.machines[*seat].boot == *boot
                 && let Some(child) = world.machines[*seat].agents.children().get(child)
             {
@@ -123,7 +123,7 @@ fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical
             }
         }
         // The timeout follows from the start of the call, and matters only if the call has no end.
-        Happening::ChildTimesOut { seat, boot, child } => {
+        WorldEvent::ChildTimesOut { seat, boot, child } => {
             if world.machines[*seat].boot == *boot
                 && world.machines[*seat].agents.children().contains_key(child)
             {
@@ -131,24 +131,24 @@ fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical
                 seat.hash(hasher);
             }
         }
-        Happening::FenceExecutes { order } | Happening::FenceReports { order, .. } => {
+        WorldEvent::FenceExecutes { order } | WorldEvent::FenceReports { order, .. } => {
             let Some(request) = world.devices.requests.get(order) else { return };
             put(hasher);
             (request.by, request.target, request.cancelled, request.reported).hash(hasher);
             (request.executed.is_some(), world.machines[request.by].runs(request.run)).hash(hasher);
-            if let Happening::FenceReports { off, .. } = what {
+            if let WorldEvent::FenceReports { off, .. } = what {
                 off.hash(hasher);
             }
         }
         // A search has no routine checks.
-        Happening::PowerAsked { .. } | Happening::PowerRead { .. } => {}
-        Happening::PingEnds { seat, run, answered } => {
+        WorldEvent::PowerAsked { .. } | WorldEvent::PowerRead { .. } => {}
+        WorldEvent::PingEnds { seat, run, answered } => {
             if world.machines[*seat].runs(*run) {
                 put(hasher);
                 (seat, answered).hash(hasher);
             }
         }
-        Happening::StoreExecutes { seat, run, action, .. } => {
+        WorldEvent::StoreExecutes { seat, run, action, .. } => {
             put(hasher);
             (seat, world.machines[*seat].runs(*run), std::mem::discriminant(&**action))
                 .hash(hasher);
@@ -156,7 +156,7 @@ fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical
                 (world.store.is_current(expected.as_ref()), value).hash(hasher);
             }
         }
-        Happening::StoreAnswers { seat, run, answer, .. } => {
+        WorldEvent::StoreAnswers { seat, run, answer, .. } => {
             if world.machines[*seat].runs(*run) {
                 put(hasher);
                 (seat, std::mem::discriminant(&**answer)).hash(hasher);
@@ -166,73 +166,73 @@ fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical
                 }
             }
         }
-        Happening::WatchdogBites { seat, boot } => {
+        WorldEvent::WatchdogBites { seat, boot } => {
             let machine = &world.machines[*seat];
             if machine.boot == *boot && machine.watchdog.is_some() {
                 kind.hash(hasher);
                 seat.hash(hasher);
             }
         }
-        Happening::PowerOn { seat } => {
+        WorldEvent::PowerOn { seat } => {
             if !world.machines[*seat].powered {
                 put(hasher);
                 seat.hash(hasher);
             }
         }
-        Happening::DaemonStarts { seat, boot } => {
+        WorldEvent::DaemonStarts { seat, boot } => {
             let machine = &world.machines[*seat];
             if machine.boot == *boot && machine.powered && machine.daemon.is_none() {
                 put(hasher);
                 seat.hash(hasher);
             }
         }
-        Happening::DaemonDies { seat, run } => {
+        WorldEvent::DaemonDies { seat, run } => {
             if world.machines[*seat].runs(*run) {
                 put(hasher);
                 seat.hash(hasher);
             }
         }
-        Happening::Thaws { seat } => {
+        WorldEvent::Thaws { seat } => {
             if world.machines[*seat].frozen_until.is_some() {
                 put(hasher);
                 seat.hash(hasher);
             }
         }
-        Happening::LetGo { from, to } => {
+        WorldEvent::ReleaseHeld { from, to } => {
             put(hasher);
             (from, to).hash(hasher);
         }
-        Happening::FaultEnds { fault } => {
+        WorldEvent::FaultEnds { fault } => {
             if world.network.is_troubled_by(*fault) {
                 put(hasher);
             }
         }
-        Happening::OperatorActs { act } => {
+        WorldEvent::OperatorActs { act } => {
             put(hasher);
             act.hash(hasher);
         }
-        Happening::Resumes { seat } => {
+        WorldEvent::Resumes { seat } => {
             if world.machines[*seat].pause.is_some() {
                 put(hasher);
                 seat.hash(hasher);
             }
         }
-        Happening::Strikes { fault } => {
+        WorldEvent::FaultBegins { fault } => {
             put(hasher);
             fault.hash(hasher);
         }
-        Happening::Changed { .. }
-        | Happening::Heals
-        | Happening::TidiesUp
-        | Happening::Phase
-        | Happening::RolesTurn
-        | Happening::Probe { .. }
-        | Happening::Reprobe { .. }
-        | Happening::ReadinessTurn
-        | Happening::DatabasesTurn
-        | Happening::DrbdTurn
-        | Happening::CloneWakes
-        | Happening::Weighs => {}
+        WorldEvent::Changed { .. }
+        | WorldEvent::Heals
+        | WorldEvent::TidiesUp
+        | WorldEvent::Phase
+        | WorldEvent::RolesTurn
+        | WorldEvent::Probe { .. }
+        | WorldEvent::Reprobe { .. }
+        | WorldEvent::ReadinessTurn
+        | WorldEvent::DatabasesTurn
+        | WorldEvent::DrbdTurn
+        | WorldEvent::CloneWakes
+        | WorldEvent::MemoryCheck => {}
     }
 }
 
@@ -250,13 +250,13 @@ fn network(world: &World, hasher: &mut Canonical) {
 
 /// Hashes the ground truth that the promises use in addition to the machines.
 fn truth(world: &World, hasher: &mut Canonical) {
-    let newest = world.ghost.committed.last_key_value().map(|(stamp, _)| *stamp);
+    let newest = world.truth.committed.last_key_value().map(|(stamp, _)| *stamp);
     newest.hash(hasher);
-    for (stamp, seen) in world.ghost.records.range(newest.unwrap_or_default()..) {
+    for (stamp, seen) in world.truth.records.range(newest.unwrap_or_default()..) {
         (stamp, &seen.durable).hash(hasher);
     }
-    world.ghost.coordinators.last_key_value().hash(hasher);
-    if let Some(lost) = &world.ghost.lost {
+    world.truth.coordinators.last_key_value().hash(hasher);
+    if let Some(lost) = &world.truth.lost {
         (lost.after, lost.until, lost.met, lost.apart).hash(hasher);
         // Which node coordinates which epoch (I6).
         (hasher.newest.0 % world.machines.len() as u64).hash(hasher);
@@ -272,7 +272,7 @@ fn truth(world: &World, hasher: &mut Canonical) {
     fenced.hash(hasher);
     for machine in &world.machines {
         let seat = world.seat_of(&machine.id);
-        let told = seat.and_then(|seat| world.ghost.told.get(&(seat, machine.run)));
+        let told = seat.and_then(|seat| world.truth.told.get(&(seat, machine.run)));
         told.and_then(|told| told.last()).hash(hasher);
     }
 }

@@ -7,7 +7,7 @@ use crm_sim::faults::plan::{Begin, Plan, Profile};
 use crm_sim::faults::{Act, Fault, Kind, Wish};
 use crm_sim::layouts::Layout;
 use crm_sim::models::network::Path;
-use crm_sim::queue::Happening;
+use crm_sim::queue::WorldEvent;
 use crm_sim::trace::Trace;
 use crm_sim::world::World;
 
@@ -131,7 +131,7 @@ impl Workload {
             last_blow: None,
             breaks: None,
         };
-        let mut world = World::without_chance(plan, trace)?;
+        let mut world = World::without_randomness(plan, trace)?;
         if matches!(self, Workload::Boots | Workload::Joins) {
             return Ok(world);
         }
@@ -146,7 +146,7 @@ impl Workload {
         match self {
             Workload::OwnerDies | Workload::Stale | Workload::AllStale => {
                 world.power_off(owner, "crash");
-                world.queue.push(START + 5 * SECOND, Happening::PowerOn { seat: owner });
+                world.queue.push(START + 5 * SECOND, WorldEvent::PowerOn { seat: owner });
             }
             Workload::DaemonRestarts => {
                 let back = world.in_step(START + 200 * MILLI, owner);
@@ -155,7 +155,7 @@ impl Workload {
             Workload::Cut => {
                 let paths = [(0, 1), (1, 0)].map(|(from, to)| Path { from, to, link: None });
                 world.network.cut(usize::MAX, paths.to_vec());
-                world.queue.push(START + LONG, Happening::FaultEnds { fault: usize::MAX });
+                world.queue.push(START + LONG, WorldEvent::FaultEnds { fault: usize::MAX });
             }
             Workload::Isolated => {
                 let all = 0..world.parties();
@@ -163,13 +163,13 @@ impl Workload {
                     [(owner, seat), (seat, owner)].map(|(from, to)| Path { from, to, link: None })
                 });
                 world.network.cut(usize::MAX, paths.collect());
-                world.queue.push(START + LONG, Happening::FaultEnds { fault: usize::MAX });
+                world.queue.push(START + LONG, WorldEvent::FaultEnds { fault: usize::MAX });
             }
             Workload::Leaves => {
                 world.shuts_down(owner, Shutdown::Leave, 60 * SECOND);
                 let boot = world.machines[owner].boot;
                 let back = world.in_step(START + 8 * SECOND, owner);
-                world.queue.push(back, Happening::DaemonStarts { seat: owner, boot });
+                world.queue.push(back, WorldEvent::DaemonStarts { seat: owner, boot });
             }
             _ => {}
         }

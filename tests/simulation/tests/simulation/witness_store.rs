@@ -10,7 +10,7 @@ use crm_sim::faults::{Act, Fault, Kind, Wish};
 use crm_sim::layouts::{Layout, WITHOUT_STORE};
 use crm_sim::models::network::Path;
 use crm_sim::models::witness_store::Trouble;
-use crm_sim::queue::{Happening, Seat};
+use crm_sim::queue::{Seat, WorldEvent};
 use crm_sim::trace::Trace;
 use crm_sim::world::World;
 use crm_simulation::catalogue;
@@ -48,7 +48,7 @@ impl Pair {
             last_blow: None,
             breaks: None,
         };
-        let mut world = World::without_chance(plan, Trace::tail()).unwrap();
+        let mut world = World::without_randomness(plan, Trace::tail()).unwrap();
         world.store.latency = latency;
         Pair(world)
     }
@@ -78,7 +78,7 @@ impl Pair {
     fn strike(&mut self, kind: Kind, lasts: Micros) {
         let (at, fault) = (self.0.now, self.0.plan.faults.len());
         self.0.plan.faults.push(Fault { at, lasts, kind });
-        self.0.queue.push(at, Happening::Strikes { fault });
+        self.0.queue.push(at, WorldEvent::FaultBegins { fault });
         self.wait(1);
     }
 
@@ -90,7 +90,7 @@ impl Pair {
     fn apply(&mut self, seat: Seat, revision: u64) {
         let (at, act) = (self.0.now, self.0.plan.acts.len());
         self.0.plan.acts.push(Act { at, seat, wish: Wish::Apply { revision } });
-        self.0.queue.push(at, Happening::OperatorActs { act });
+        self.0.queue.push(at, WorldEvent::OperatorActs { act });
         self.wait(SECOND);
     }
 
@@ -128,7 +128,7 @@ impl Pair {
     }
 
     fn starts(&self, group: usize) -> usize {
-        self.0.ghost.starts[&GROUPS[group].into()].len()
+        self.0.truth.starts[&GROUPS[group].into()].len()
     }
 
     fn identity(&self) -> Option<StoreId> {

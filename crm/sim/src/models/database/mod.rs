@@ -10,7 +10,7 @@ mod restores;
 use self::log::{Line, Log};
 use crate::clock::{MILLI, Micros};
 use crate::models::agents::{Key, State};
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use crm_collections::SortedMap;
 use crm_core::Input;
@@ -154,12 +154,12 @@ impl World {
             });
         }
         if !self.databases.is_empty() {
-            self.queue.push(TURN, Happening::DatabasesTurn);
+            self.queue.push(TURN, WorldEvent::DatabasesTurn);
         }
     }
 
     pub(crate) fn databases_turn(&mut self) {
-        self.queue.push(self.now + TURN, Happening::DatabasesTurn);
+        self.queue.push(self.now + TURN, WorldEvent::DatabasesTurn);
         for number in 0..self.databases.len() {
             self.operate_service(number);
             let seats: Vec<Seat> = self.databases[number].copies.keys().copied().collect();

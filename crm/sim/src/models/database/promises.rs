@@ -27,7 +27,7 @@ impl World {
     pub(super) fn count_database_checks(&mut self, number: usize, primary: Seat) {
         let service = &self.databases[number].service;
         let excuse = (service.sync == SyncMode::Off).then_some("`sync` is off");
-        let mut followers = self.ghost.definitions.groups().filter(|it| it.follow.is_some());
+        let mut followers = self.truth.definitions.groups().filter(|it| it.follow.is_some());
         if followers.any(|it| self.machines[primary].agents.holds_group(&it.id)) {
             self.figures.coverage.count("an_address_answers_in_its_role", None);
         }
@@ -76,7 +76,7 @@ impl World {
 
     /// I7: no server answers at an address that is for another role.
     fn wrong_role(&self, database: &Database) -> Option<String> {
-        self.ghost.definitions.groups().find_map(|group| {
+        self.truth.definitions.groups().find_map(|group| {
             let follow = group.follow.as_ref().filter(|one| one.service == database.service.id)?;
             database.copies.keys().find_map(|seat| {
                 let (role, machine) = (database.role(*seat)?, &self.machines[*seat]);

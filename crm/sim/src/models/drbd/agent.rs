@@ -223,7 +223,8 @@ impl World {
                 (machine.id.clone(), self.machines[resource.seats[1 - own]].id.clone());
             let (group, reason) = (resource.key.0.clone(), "its connection is lost".to_owned());
             let run = machine.run;
-            let request = self.handler_says(seat, Command::MarkStale { group, node, by, reason });
+            let request =
+                self.submit_from_handler(seat, Command::MarkStale { group, node, by, reason });
             self.drbd.resources[at].agents[own].request = request.map(|request| (request, run));
         }
         Answer::Open

@@ -10,7 +10,7 @@ pub use faults::DrbdFault;
 use crate::clock::{MILLI, Micros};
 use crate::models::agents::Key;
 use crate::promises::ground_truth::CopyState;
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use agent::{AgentState, Answer};
 use crm_collections::SortedMap;
@@ -122,12 +122,12 @@ impl World {
             }));
         }
         if known == 0 && !self.drbd.resources.is_empty() {
-            self.queue.push(TURN, Happening::DrbdTurn);
+            self.queue.push(TURN, WorldEvent::DrbdTurn);
         }
     }
 
     pub(crate) fn drbd_turn(&mut self) {
-        self.queue.push(self.now + TURN, Happening::DrbdTurn);
+        self.queue.push(self.now + TURN, WorldEvent::DrbdTurn);
         for at in 0..self.drbd.resources.len() {
             let seats = self.drbd.resources[at].seats;
             let (runs, is_open) = (seats.map(|seat| self.is_running(seat)), self.is_link_open(at));
@@ -202,7 +202,7 @@ impl World {
             let (node, boot) = (self.machines[seat].id.as_str(), self.machines[seat].boot);
             self.trace.line(self.now, node, "drbd", format_args!("{group}/{id}: {side}"));
             self.queue
-                .push(self.now + MILLI, Happening::Changed { seat, boot, group, resource: id });
+                .push(self.now + MILLI, WorldEvent::Changed { seat, boot, group, resource: id });
         }
     }
 }

@@ -8,7 +8,7 @@ pub(crate) use liveness::NeedTrial;
 
 use crate::clock::{MILLI, Micros};
 use crate::models::agents::{Key, Mood, State};
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::Input;
@@ -47,7 +47,7 @@ impl World {
         let Some(daemon) = &mut self.machines[seat].daemon else { return };
         let count = RiseAndFall::new(&order);
         daemon.probes.insert(check, (order, count));
-        self.queue.push(self.now, Happening::Probe { seat, run, check, ends: None });
+        self.queue.push(self.now, WorldEvent::Probe { seat, run, check, ends: None });
     }
 
     /// A probe begins, or `ends` with its result and the time at which it began. One that fails
@@ -68,7 +68,7 @@ impl World {
                 if self.machines[seat].agents.state(&(group.clone(), resource.clone())) != State::Running);
             let takes = if passes || is_refused { MILLI } else { timeout.as_micros() };
             let ends = Some((passes, self.now));
-            self.queue.push(self.now + takes, Happening::Probe { seat, run, check, ends });
+            self.queue.push(self.now + takes, WorldEvent::Probe { seat, run, check, ends });
             return;
         };
         let daemon = self.machines[seat].daemon.as_mut();
@@ -78,7 +78,7 @@ impl World {
         let failure = Health::Failing(CheckFailure::TimedOut { after: timeout });
         let news = count.count(if passed { Health::Passing } else { failure });
         let next = began + if count.is_starting() { interval.min(100 * MILLI) } else { interval };
-        self.queue.push(next.max(self.now), Happening::Probe { seat, run, check, ends: None });
+        self.queue.push(next.max(self.now), WorldEvent::Probe { seat, run, check, ends: None });
         if let Some(input) = news {
             self.give(seat, input);
         }
@@ -86,7 +86,7 @@ impl World {
 
     pub(crate) fn order_reprobe(&mut self, seat: Seat, check: CheckRun, request: Time) {
         let run = self.machines[seat].run;
-        self.queue.push(self.now + MILLI, Happening::Reprobe { seat, run, check, request });
+        self.queue.push(self.now + MILLI, WorldEvent::Reprobe { seat, run, check, request });
     }
 
     /// A requested probe passes at once. One that would fail stays unanswered, and the regular
@@ -183,7 +183,7 @@ impl World {
                 }
                 let (boot, (group, resource)) = (machine.boot, key);
                 self.queue
-                    .push(self.now + MILLI, Happening::Changed { seat, boot, group, resource });
+                    .push(self.now + MILLI, WorldEvent::Changed { seat, boot, group, resource });
             } else {
                 self.resource_hangs(seat, &key);
             }

@@ -2,7 +2,7 @@
 
 use super::{failing_starts, keys};
 use crate::clock::{Micros, SECOND};
-use crate::queue::{Happening, Seat};
+use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use crm_core::Input;
 use crm_core::data::operation::{OpOutcome, OpResult, Operation};
@@ -26,7 +26,7 @@ impl World {
     pub fn enable_readiness(&mut self) {
         if !std::mem::replace(&mut self.health.checks_readiness, true) {
             (0..self.machines.len()).for_each(|seat| self.begin_readiness(seat));
-            self.queue.push(self.now + TURN, Happening::ReadinessTurn);
+            self.queue.push(self.now + TURN, WorldEvent::ReadinessTurn);
         }
     }
 
@@ -39,7 +39,7 @@ impl World {
 
     /// Each daemon carries out one check that is due. The random operator's edits make many due.
     pub(crate) fn readiness_turn(&mut self) {
-        self.queue.push(self.now + TURN, Happening::ReadinessTurn);
+        self.queue.push(self.now + TURN, WorldEvent::ReadinessTurn);
         let checks = if self.agent_log.is_some() { 3 } else { 1 };
         for seat in 0..self.cluster.nodes.len() {
             for _ in 0..checks {

@@ -35,7 +35,7 @@ impl World {
     }
 
     fn belief(&self, seat: Seat, key: &Key) -> Belief {
-        self.ghost.beliefs.get(&self.identity(seat, key)).copied().unwrap_or(Belief::Unknown)
+        self.truth.beliefs.get(&self.identity(seat, key)).copied().unwrap_or(Belief::Unknown)
     }
 
     fn describe_call(&self, seat: Seat, operation: &Operation) -> String {
@@ -52,11 +52,11 @@ pub(super) fn a_group_runs_on_at_most_one_node(world: &mut World) {
             holders.entry(group).or_default().insert(&machine.id);
         }
     }
-    holders.retain(|id, _| !world.ghost.definitions.is_service(id));
+    holders.retain(|id, _| !world.truth.definitions.is_service(id));
 
     let mut violation = None;
     for (id, nodes) in holders {
-        let group = world.ghost.definitions.group(id);
+        let group = world.truth.definitions.group(id);
         let excuse = group.is_some_and(|it| world.moves_on_silence(it)).then_some(UNFENCED);
         let excuse = excuse.or(group.is_some_and(|it| it.early_takeover).then_some(EARLY));
         if world.figures.coverage.count(ONE_NODE, excuse) && nodes.len() > 1 {
@@ -74,10 +74,10 @@ pub(crate) fn judge_start(world: &mut World, seat: Seat, operation: &Operation) 
     let machine = &world.machines[seat];
     let Some(daemon) = &machine.daemon else { return };
     let applied = daemon.node.status(machine.clock.read(world.now)).applied;
-    let record = world.ghost.records.get(&applied).filter(|_| applied != Stamp::default());
+    let record = world.truth.records.get(&applied).filter(|_| applied != Stamp::default());
     let record = record.map(|seen| &*seen.record).or(machine.disk.durable().record.as_ref());
 
-    let definitions = world.ghost.definitions.clone();
+    let definitions = world.truth.definitions.clone();
     // A group that cannot take an edit on probation continues under its previous definition.
     let previous = record.and_then(|it| before_failed_edit(world, it));
     let configs = record.map(|it| &it.config).into_iter().chain(previous);
@@ -104,7 +104,7 @@ pub(crate) fn judge_start(world: &mut World, seat: Seat, operation: &Operation) 
 fn before_failed_edit<'a>(world: &'a World, record: &'a Record) -> Option<&'a ConfigText> {
     let mut undecided = record.revisions.iter().rev().take_while(|it| !it.is_revert && !it.ran);
     let is_unreverted = undecided.any(|it| it.error.is_some());
-    let earlier = world.ghost.records.values().rev().take_while(|_| is_unreverted);
+    let earlier = world.truth.records.values().rev().take_while(|_| is_unreverted);
     let mut records = [record].into_iter().chain(earlier.map(|seen| &*seen.record));
     records.find_map(|it| Some(&it.probation.as_ref()?.previous))
 }
@@ -122,19 +122,19 @@ fn resources_start_in_order(world: &mut World, seat: Seat, operation: &Operation
     }
 
     let own = world.identity(seat, &(group.id.clone(), operation.resource.clone()));
-    world.ghost.started_on.insert(own, below);
+    world.truth.started_on.insert(own, below);
 }
 
 /// A resource stops only after all that was started on top of it, under any definition (I2).
 pub(crate) fn resources_stop_in_reverse(world: &mut World, seat: Seat, operation: &Operation) {
-    let definitions = world.ghost.definitions.clone();
+    let definitions = world.truth.definitions.clone();
     world.judges(DEFINED, None);
     let Some(group) = definitions.group(&operation.group) else {
         return world.blame(DEFINED, world.describe_call(seat, operation));
     };
 
     let own = world.identity(seat, &(group.id.clone(), operation.resource.clone()));
-    let on_top = world.ghost.started_on.iter().find(|(_, below)| below.contains(&own));
+    let on_top = world.truth.started_on.iter().find(|(_, below)| below.contains(&own));
     let on_top = on_top.map(|((_, _, resource), _)| resource.clone());
 
     // If the group has only ever had one order, a later resource must even be known to be stopped.
@@ -176,7 +176,7 @@ fn nothing_starts_without_a_committed_grant(
         // The founding record, which nobody has to write.
         return;
     }
-    let Some(seen) = world.ghost.records.get(&stamp) else {
+    let Some(seen) = world.truth.records.get(&stamp) else {
         return world.blame(GRANTED, format!("{call}: nobody wrote the applied record {stamp}"));
     };
 
@@ -185,10 +185,10 @@ fn nothing_starts_without_a_committed_grant(
     let is_marked =
         seen.record.stale_marks.get(&group.id).is_some_and(|it| it.contains_key(&machine.id));
     let itself = machine.daemon.as_ref().map(|daemon| (seat, daemon.incarnation));
-    let leads = world.ghost.coordinators.get(&stamp.epoch) == itself.as_ref();
-    let told = world.ghost.told.get(&(seat, machine.run)).is_some_and(|it| it.contains(&stamp));
+    let leads = world.truth.coordinators.get(&stamp.epoch) == itself.as_ref();
+    let told = world.truth.told.get(&(seat, machine.run)).is_some_and(|it| it.contains(&stamp));
 
-    if world.ghost.lacking.get(&group.id).is_some_and(|seats| seats.contains(&seat)) {
+    if world.truth.lacking.get(&group.id).is_some_and(|seats| seats.contains(&seat)) {
         world.blame(NOT_STALE, format!("{call}: its copy lacks what the owner wrote alone"));
     } else if is_marked {
         world.blame(NOT_MARKED, format!("{call}: banned in {stamp}"));
@@ -196,7 +196,7 @@ fn nothing_starts_without_a_committed_grant(
     } else if !granted {
         world.blame(GRANTED, format!("{call}: record {stamp} does not grant it"));
     } else if by_its_disk {
-        let newest = world.newest_committed().filter(|_| world.ghost.lost.is_none());
+        let newest = world.newest_committed().filter(|_| world.truth.lost.is_none());
         if newest.is_some_and(|(_, record)| record.owner(&group.id) != Some(&machine.id)) {
             world.blame(GRANTED, format!("{call}: it repairs a group that it no longer owns"));
         }

@@ -17,7 +17,7 @@ use crm_core::types::id::{NodeId, Stamp, StoreId};
 /// After every event.
 pub fn check(world: &mut World) {
     world.check_databases();
-    if std::mem::take(&mut world.ghost.resources_moved) {
+    if std::mem::take(&mut world.truth.resources_moved) {
         groups::a_group_runs_on_at_most_one_node(world);
         world.judge_rolling_restart();
     }
@@ -25,16 +25,16 @@ pub fn check(world: &mut World) {
 
 impl World {
     pub fn blame(&mut self, invariant: &'static str, detail: String) {
-        if self.ghost.excused.contains(&invariant) {
+        if self.truth.excused.contains(&invariant) {
             return;
         }
         self.trace.line(self.now, "*", "VIOLATION", format_args!("{invariant}: {detail}"));
-        self.ghost.blame(self.now, invariant, detail);
+        self.truth.blame(self.now, invariant, detail);
     }
 
     /// Counts a case of a check. Returns whether it is to be judged.
     pub fn judges(&mut self, check: &'static str, excuse: Option<&'static str>) -> bool {
-        let given_up = self.ghost.excused.contains(&check).then_some("a confirmation was false");
+        let given_up = self.truth.excused.contains(&check).then_some("a confirmation was false");
         self.figures.coverage.count(check, excuse.or(given_up))
     }
 
@@ -73,7 +73,7 @@ impl World {
         ];
 
         for (check, applies) in checks {
-            if applies && !self.ghost.excused.contains(&check) {
+            if applies && !self.truth.excused.contains(&check) {
                 self.figures.coverage.expect(&[check]);
             }
         }
@@ -90,14 +90,14 @@ pub(crate) fn a_commit_is_decisive(
     invariant: &'static str,
     claim: &str,
 ) -> bool {
-    let Some(seen) = world.ghost.records.get(&stamp).cloned() else { return true };
+    let Some(seen) = world.truth.records.get(&stamp).cloned() else { return true };
     let fenced: SortedSet<Seat> = world
         .devices
         .requests
         .values()
         .filter(|request| request.executed.is_some())
         .map(|request| request.target)
-        .chain(world.ghost.confirmed.iter().copied())
+        .chain(world.truth.confirmed.iter().copied())
         .collect();
     for voters in [&seen.record.voters, &seen.record.old_voters] {
         let seats: Vec<Seat> =
@@ -126,21 +126,21 @@ pub(crate) fn a_committed_change_is_in_every_later_committed_record(
     stamp: Stamp,
 ) {
     const NAME: &str = "a_committed_change_is_in_every_later_committed_record";
-    let lost = |stamp: &Stamp| world.ghost.lost.as_ref().is_some_and(|lost| lost.has(*stamp));
-    let apart = world.ghost.lost.as_ref().is_some_and(|lost| lost.apart);
+    let lost = |stamp: &Stamp| world.truth.lost.as_ref().is_some_and(|lost| lost.has(*stamp));
+    let apart = world.truth.lost.as_ref().is_some_and(|lost| lost.apart);
     let excuse = (apart || lost(&stamp)).then_some("an operator gave that history up");
     if !world.figures.coverage.count(NAME, excuse) {
         return;
     }
-    let before = world.ghost.committed.range(..stamp).rfind(|(s, _)| !lost(s));
+    let before = world.truth.committed.range(..stamp).rfind(|(s, _)| !lost(s));
     let before = before.map(|(s, f)| (*s, *f));
-    let mut after = world.ghost.committed.range(stamp..);
+    let mut after = world.truth.committed.range(stamp..);
     let after = after.find(|(s, _)| **s != stamp && !lost(s)).map(|(s, f)| (*s, *f));
-    let own = world.ghost.committed.get(&stamp).map(|f| (stamp, *f));
+    let own = world.truth.committed.get(&stamp).map(|f| (stamp, *f));
     let pairs = [(before, own), (own, after)];
     for (earlier, later) in pairs {
         let (Some(earlier), Some(later)) = (earlier, later) else { continue };
-        let Some(seen) = world.ghost.records.get(&later.0) else { continue };
+        let Some(seen) = world.truth.records.get(&later.0) else { continue };
         if !seen.record.descends_from(earlier) {
             let detail = format!(
                 "{} is committed, and {} after it does not descend from it",
@@ -156,8 +156,8 @@ pub(crate) fn a_committed_change_is_in_every_later_committed_record(
 /// node has continued, in this daemon instance or from its disk. From then on, an operator must
 /// choose which history to give up (H23, R16).
 pub(crate) fn who_knows_that_another_went_on_does_not(world: &mut World, seat: Seat, stamp: Stamp) {
-    let Some(lost) = &mut world.ghost.lost else { return };
-    let went_on = world.ghost.committed.keys().any(|known| known.epoch >= lost.until);
+    let Some(lost) = &mut world.truth.lost else { return };
+    let went_on = world.truth.committed.keys().any(|known| known.epoch >= lost.until);
     if lost.node != seat || !lost.has(stamp) || !went_on {
         return;
     }
@@ -175,7 +175,7 @@ pub(crate) fn who_knows_that_another_went_on_does_not(world: &mut World, seat: S
 /// A record that this store knows as committed is an ancestor of the record that replaces it (H35).
 pub(crate) fn parted_histories_are_never_merged(world: &mut World, seat: Seat, record: &Record) {
     let Some(known) = world.machines[seat].disk.durable().committed else { return };
-    if world.ghost.lost.is_none() {
+    if world.truth.lost.is_none() {
         return;
     }
     let excuse = lacks_only_a_shutdown(world, seat, record).then_some("it had only shut down");
@@ -194,7 +194,7 @@ pub(crate) fn parted_histories_are_never_merged(world: &mut World, seat: Seat, r
 fn lacks_only_a_shutdown(world: &World, seat: Seat, newer: &Record) -> bool {
     let stored = world.machines[seat].disk.durable();
     let ancestor = stored.before_shutdown.filter(|it| newer.history.contains(it));
-    let ancestor = ancestor.and_then(|(stamp, _)| world.ghost.records.get(&stamp));
+    let ancestor = ancestor.and_then(|(stamp, _)| world.truth.records.get(&stamp));
     ancestor.zip(stored.record.as_ref()).is_some_and(|(ancestor, own)| {
         let old = &ancestor.record;
         let intents = Intents { leaving: old.intents.leaving.clone(), ..own.intents.clone() };
@@ -208,8 +208,8 @@ fn lacks_only_a_shutdown(world: &World, seat: Seat, newer: &Record) -> bool {
 pub(crate) fn an_acknowledged_change_stays(world: &mut World) {
     // Removing a group or a node from the configuration also removes the intents about it.
     let Some((newest, _)) = world.newest_committed() else { return };
-    let records = &world.ghost.records;
-    for (key, promise) in &mut world.ghost.promises {
+    let records = &world.truth.records;
+    for (key, promise) in &mut world.truth.promises {
         let name = key.strip_prefix("stopped ").or(key.strip_prefix("standby "));
         let (Some(name), Some((_, since))) = (name, &promise.acknowledged) else {
             continue;
@@ -221,12 +221,12 @@ pub(crate) fn an_acknowledged_change_stays(world: &mut World) {
             promise.acknowledged = None;
         }
     }
-    if world.ghost.promises.values().any(|it| it.acknowledged.is_some()) {
+    if world.truth.promises.values().any(|it| it.acknowledged.is_some()) {
         world.judges("an_acknowledged_change_stays", None);
     }
 
     let Some((stamp, record)) = world.newest_committed() else { return };
-    let broken = world.ghost.promises.iter().find_map(|(key, promise)| {
+    let broken = world.truth.promises.iter().find_map(|(key, promise)| {
         let (wanted, since) = promise.acknowledged.as_ref()?;
         let value = intent(record, key)?;
         let may_be = wanted.contains(&value) || promise.open.values().any(|open| *open == value);
@@ -262,7 +262,7 @@ pub(crate) fn one_coordinator_per_epoch(
 ) {
     let Some(daemon) = &world.machines[seat].daemon else { return };
     let me = (seat, daemon.incarnation);
-    let known = *world.ghost.coordinators.entry(epoch).or_insert(me);
+    let known = *world.truth.coordinators.entry(epoch).or_insert(me);
     world.judges("one_coordinator_per_epoch", None);
     if known != me {
         let detail = format!(
@@ -271,8 +271,8 @@ pub(crate) fn one_coordinator_per_epoch(
         );
         world.blame("one_coordinator_per_epoch", detail);
     }
-    while world.ghost.coordinators.len() > 200 {
-        world.ghost.coordinators.pop_first();
+    while world.truth.coordinators.len() > 200 {
+        world.truth.coordinators.pop_first();
     }
 }
 
@@ -294,7 +294,7 @@ pub(crate) fn a_minority_fences_nobody(world: &mut World, by: Seat, target: Seat
     let lately = world.cluster.timing.deadtime.as_micros();
     let near: SortedSet<NodeId> = (0..world.parties())
         .filter(|other| {
-            let heard = world.ghost.heard.get(&(by, *other));
+            let heard = world.truth.heard.get(&(by, *other));
             *other == by || heard.is_some_and(|at| world.now.saturating_sub(*at) < lately * 3 / 4)
         })
         .map(|seat| world.machines.get(seat).map_or(WITNESS.into(), |machine| machine.id.clone()))
@@ -378,7 +378,7 @@ pub(crate) fn nothing_is_said_after_a_failed_write(world: &mut World, seat: Seat
 pub(crate) fn memory_is_bounded(world: &mut World) {
     const NAME: &str = "memory_is_bounded";
     world.judges(NAME, None);
-    let resources = world.ghost.definitions.most_resources();
+    let resources = world.truth.definitions.most_resources();
     let text = world.plan.layout.file.map_or(0, str::len);
     let mut found = None;
     for machine in &world.machines {
@@ -409,7 +409,7 @@ pub(crate) fn epochs_never_go_back(
     epoch: crm_core::types::id::Epoch,
 ) {
     world.judges("epochs_never_go_back", None);
-    let known = world.ghost.epochs.entry(seat).or_default();
+    let known = world.truth.epochs.entry(seat).or_default();
     if epoch < *known {
         let detail = format!("{} says {epoch} after {known}", world.machines[seat].id);
         world.blame("epochs_never_go_back", detail);

@@ -15,11 +15,11 @@ pub(in crate::directed) fn back_too_soon(driver: &mut Driver) -> Option<()> {
     driver.brings(0, back)?;
     let coordinator = leader(&driver.world)?;
     let others = driver.others(&[coordinator, back]);
-    driver.strikes(Kind::BootsFast { seat: back }, FOR_LONG);
+    driver.inject(Kind::BootsFast { seat: back }, FOR_LONG);
     let mut slow = Vec::new();
     for other in &others {
         let slowness = driver.about(4 * SECOND);
-        slow.push(driver.strikes(Kind::SlowDisk { seat: *other, slowness }, FOR_LONG));
+        slow.push(driver.inject(Kind::SlowDisk { seat: *other, slowness }, FOR_LONG));
     }
     driver.world.wish(coordinator, Wish::Fence { node: back })?;
     driver.until(9 * SECOND, |world| !world.machines[back].powered)?;
@@ -31,7 +31,7 @@ pub(in crate::directed) fn back_too_soon(driver: &mut Driver) -> Option<()> {
         driver.repairs(number);
     }
     let slowness = driver.about(400 * MILLI);
-    driver.strikes(Kind::SlowDisk { seat: coordinator, slowness }, FOR_LONG);
+    driver.inject(Kind::SlowDisk { seat: coordinator, slowness }, FOR_LONG);
     driver.waits(9 * SECOND)
 }
 
@@ -46,7 +46,7 @@ pub(in crate::directed) fn back_beside_the_deposed(driver: &mut Driver) -> Optio
     driver.brings(0, back)?;
     let deposed = leader(&driver.world)?;
     let others = driver.others(&[deposed, back]);
-    driver.strikes(Kind::BootsFast { seat: back }, FOR_LONG);
+    driver.inject(Kind::BootsFast { seat: back }, FOR_LONG);
     driver.parts(&[deposed, back], &others);
     driver.until(9 * SECOND, |world| !world.machines[back].powered)?;
     driver.waits(9 * SECOND)

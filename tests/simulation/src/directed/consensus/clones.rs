@@ -10,11 +10,11 @@ use crm_sim::models::network::Path;
 pub(in crate::directed) fn clone_boots(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let original = owner(&driver.world, 0)?;
-    driver.strikes(Kind::Clone { seat: original }, FOR_LONG);
+    driver.inject(Kind::Clone { seat: original }, FOR_LONG);
     driver.waits(5 * SECOND)?;
     let others = driver.others(&[original]);
     let seat = driver.one_of(&others)?;
-    driver.strikes(Kind::DaemonCrash { seat }, SECOND / 10);
+    driver.inject(Kind::DaemonCrash { seat }, SECOND / 10);
     driver.waits(5 * SECOND)?;
     driver.world.cloned.is_some().then_some(())
 }
@@ -28,7 +28,7 @@ pub(in crate::directed) fn standby_receives_nothing(driver: &mut Driver) -> Opti
     }
     let standby = *driver.others(&[serving]).first()?;
     let boot = driver.world.machines[serving].boot;
-    driver.strikes(Kind::Cut(vec![Path { from: serving, to: standby, link: None }]), FOR_LONG);
+    driver.inject(Kind::Cut(vec![Path { from: serving, to: standby, link: None }]), FOR_LONG);
     driver.waits(30 * SECOND)?;
     let machine = &driver.world.machines[serving];
     if !machine.powered || machine.boot != boot {

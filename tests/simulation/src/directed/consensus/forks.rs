@@ -20,14 +20,14 @@ pub(in crate::directed) fn same_version(driver: &mut Driver) -> Option<()> {
     driver.until(9 * SECOND, |world| leader(world) != Some(first))?;
     let second = leader(&driver.world)?;
     let third = *driver.others(&[first, second]).first()?;
-    driver.strikes(Kind::Hold { from: third, to: second }, FOR_LONG);
+    driver.inject(Kind::Hold { from: third, to: second }, FOR_LONG);
     driver.until(9 * SECOND, |world| on_disk(world, third).epoch > before.epoch)?;
     driver.repairs(cut);
     driver.parts(&[first], &[second]);
     driver.until(9 * SECOND, |world| {
         committed(world).epoch > before.epoch && leader(world) == Some(first)
     })?;
-    driver.lets_go(third, second);
+    driver.release_held(third, second);
     driver.waits(SECOND)
 }
 

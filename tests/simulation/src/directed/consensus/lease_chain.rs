@@ -44,7 +44,7 @@ pub(in crate::directed) fn long_silence(driver: &mut Driver) -> Option<()> {
     driver.loses(next, coordinator, Sort::PreVoteReply);
     driver.loses(silent, coordinator, Sort::PreVoteReply);
     driver.loses(coordinator, silent, Sort::PreVoteReply);
-    driver.strikes(Kind::DaemonCrash { seat: coordinator }, SECOND / 4);
+    driver.inject(Kind::DaemonCrash { seat: coordinator }, SECOND / 4);
     driver.until(9 * SECOND, |world| leader(world) == Some(next))?;
     driver.waits(3 * SECOND)
 }

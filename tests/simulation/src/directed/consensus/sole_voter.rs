@@ -4,7 +4,7 @@ use crate::directed::driver::{Driver, FOR_LONG, holds, on_disk, owner};
 use crm_sim::clock::{MILLI, SECOND};
 use crm_sim::faults::{Kind, Wish};
 use crm_sim::models::fence::Device;
-use crm_sim::queue::{Happening, Seat};
+use crm_sim::queue::{Seat, WorldEvent};
 
 /// The first node of a pair leaves in order, and so loses its vote. The second node loses power.
 /// The first node returns, and an operator rightly confirms the second as dead. Then the second
@@ -12,19 +12,19 @@ use crm_sim::queue::{Happening, Seat};
 /// fencing device does not answer.
 pub(in crate::directed) fn back_alone(driver: &mut Driver) -> Option<()> {
     let (first, last, leave) = one_leaves(driver)?;
-    driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: last }, FOR_LONG);
     // This operator accepts no loss, and does not let the node with the older record continue.
     if on_disk(&driver.world, last) > on_disk(&driver.world, first) {
         return None;
     }
-    driver.strikes(Kind::Device { target: first, device: Device::Fails }, FOR_LONG);
+    driver.inject(Kind::Device { target: first, device: Device::Fails }, FOR_LONG);
     driver.repairs(leave);
     driver.until(60 * SECOND, |world| world.machines[first].daemon.is_some())?;
     driver.waits(3 * SECOND)?;
     driver.asks(first, Wish::ConfirmDead { node: last })?;
     driver.until(90 * SECOND, |world| holds(world, first, 0))?;
     driver.parts(&[first], &[last]);
-    driver.world.queue.push(driver.world.now, Happening::PowerOn { seat: last });
+    driver.world.queue.push(driver.world.now, WorldEvent::PowerOn { seat: last });
     driver.until(60 * SECOND, |world| world.machines[last].daemon.is_some())?;
     driver.waits(20 * SECOND)
 }
@@ -41,13 +41,13 @@ pub(in crate::directed) fn parted(driver: &mut Driver) -> Option<()> {
         driver.asks(last, wish)?;
         driver.until(9 * SECOND, |world| on_disk(world, last) > before)?;
     }
-    driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: last }, FOR_LONG);
     driver.repairs(leave);
     driver.until(60 * SECOND, |world| world.machines[first].daemon.is_some())?;
     driver.waits(3 * SECOND)?;
     driver.asks(first, Wish::AcceptLoss { node: last })?;
     driver.until(90 * SECOND, |world| holds(world, first, 0))?;
-    driver.world.queue.push(driver.world.now, Happening::PowerOn { seat: last });
+    driver.world.queue.push(driver.world.now, WorldEvent::PowerOn { seat: last });
     driver.until(60 * SECOND, |world| world.machines[last].daemon.is_some())?;
     driver.waits(10 * SECOND)?;
     joins_anew(driver, last)
@@ -59,7 +59,7 @@ pub(in crate::directed) fn parted(driver: &mut Driver) -> Option<()> {
 pub(in crate::directed) fn beside_a_restart(driver: &mut Driver) -> Option<()> {
     let (_, last, cut) = both_went_on(driver)?;
     let back = driver.about(100 * MILLI);
-    driver.strikes(Kind::DaemonCrash { seat: last }, back);
+    driver.inject(Kind::DaemonCrash { seat: last }, back);
     driver.until(9 * SECOND, |world| world.machines[last].daemon.is_none())?;
     driver.until(9 * SECOND, |world| world.machines[last].daemon.is_some())?;
     driver.repairs(cut);
@@ -75,7 +75,7 @@ pub(in crate::directed) fn one_epoch_each(driver: &mut Driver) -> Option<()> {
     driver.repairs(cut);
     let above = on_disk(&driver.world, first).epoch;
     driver.until(9 * SECOND, |world| {
-        world.ghost.coordinators.last_key_value().is_some_and(|(epoch, _)| *epoch > above)
+        world.truth.coordinators.last_key_value().is_some_and(|(epoch, _)| *epoch > above)
     })?;
     let cut = driver.parts(&[first], &[last]);
     driver.waits(10 * SECOND)?;
@@ -90,14 +90,14 @@ pub(in crate::directed) fn one_epoch_each(driver: &mut Driver) -> Option<()> {
 /// and the cut.
 fn both_went_on(driver: &mut Driver) -> Option<(Seat, Seat, usize)> {
     let (first, last, leave) = one_leaves(driver)?;
-    driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: last }, FOR_LONG);
     driver.repairs(leave);
     driver.until(60 * SECOND, |world| world.machines[first].daemon.is_some())?;
     driver.waits(3 * SECOND)?;
     driver.asks(first, Wish::AcceptLoss { node: last })?;
     driver.until(90 * SECOND, |world| holds(world, first, 0))?;
     let cut = driver.parts(&[first], &[last]);
-    driver.world.queue.push(driver.world.now, Happening::PowerOn { seat: last });
+    driver.world.queue.push(driver.world.now, WorldEvent::PowerOn { seat: last });
     driver.until(90 * SECOND, |world| holds(world, last, 0))?;
     driver.until(90 * SECOND, |world| world.machines[first].daemon.is_some())?;
     Some((first, last, cut))
@@ -105,7 +105,7 @@ fn both_went_on(driver: &mut Driver) -> Option<(Seat, Seat, usize)> {
 
 /// Follows the advice for a node whose changes are given up: empties its store, and joins again.
 fn joins_anew(driver: &mut Driver, seat: Seat) -> Option<()> {
-    driver.strikes(Kind::EmptyDisk { seat }, 4 * SECOND);
+    driver.inject(Kind::EmptyDisk { seat }, 4 * SECOND);
     driver.waits(20 * SECOND)
 }
 
@@ -116,7 +116,7 @@ fn one_leaves(driver: &mut Driver) -> Option<(Seat, Seat, usize)> {
     let seats = driver.others(&[]);
     let first = driver.one_of(&seats)?;
     let last = *driver.others(&[first]).first()?;
-    let leave = driver.strikes(Kind::Leave { seat: first }, FOR_LONG);
+    let leave = driver.inject(Kind::Leave { seat: first }, FOR_LONG);
     driver.until(120 * SECOND, |world| world.machines[first].daemon.is_none())?;
     driver.until(60 * SECOND, |world| owner(world, 0) == Some(last) && holds(world, last, 0))?;
     Some((first, last, leave))

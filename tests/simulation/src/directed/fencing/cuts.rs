@@ -72,8 +72,8 @@ impl Cuts {
             last_blow: None,
             breaks: None,
         };
-        let dice = Random::new(beginning).fork("cuts");
-        let mut driver = Driver { world: World::new(plan, Trace::silent())?, dice };
+        let rng = Random::new(beginning).fork("cuts");
+        let mut driver = Driver { world: World::new(plan, Trace::silent())?, rng };
         let mut tally = Tally::default();
         if prepare(&mut driver, self.pace).is_none() {
             let wait = driver.world.newest_committed().map(|(_, record)| record.tie_wait);
@@ -84,13 +84,13 @@ impl Cuts {
             return Ok(tally);
         }
         for number in 0..Cuts::OF_ONE_BEGINNING {
-            let dice = driver.dice.fork(&number.to_string());
-            let mut one = Driver { world: driver.world.clone(), dice };
-            one.world.draws_anew(&one.dice.fork("world"));
+            let rng = driver.rng.fork(&number.to_string());
+            let mut one = Driver { world: driver.world.clone(), rng };
+            one.world.reseed(&one.rng.fork("world"));
             let began = one.world.now;
-            let decided = strikes(&mut one);
+            let decided = inject(&mut one);
             tally.cuts += 1;
-            if let Some(violation) = &one.world.ghost.violation {
+            if let Some(violation) = &one.world.truth.violation {
                 *tally.broken.entry(violation.invariant).or_default() += 1;
                 tally.fails(beginning, number, violation.invariant);
             } else if ended(&one.world).len() > 1 {
@@ -153,8 +153,8 @@ impl fmt::Display for Tally {
 /// The directed plan: one beginning, one cut.
 pub(in crate::directed) fn cut(driver: &mut Driver) -> Option<()> {
     prepare(driver, PACE)?;
-    let decided = strikes(driver);
-    if ended(&driver.world).len() > 1 && driver.world.ghost.violation.is_none() {
+    let decided = inject(driver);
+    if ended(&driver.world).len() > 1 && driver.world.truth.violation.is_none() {
         let detail = "each machine was switched off on behalf of the other".to_owned();
         driver.world.blame("a_cut_leaves_one_machine_on", detail);
     }
@@ -167,11 +167,11 @@ fn prepare(driver: &mut Driver, (least, most): (u64, u64)) -> Option<()> {
         // A cluster with a node of the first release measures nothing.
         (machine.former, machine.was_former) = (false, false);
     }
-    let acts = driver.dice.spread(ACTS.0, ACTS.1);
+    let acts = driver.rng.spread(ACTS.0, ACTS.1);
     driver.world.devices.measured = Some(Measured { acts, least, most });
     driver.settles()?;
     for group in 0..driver.world.cluster.groups.len() {
-        let to = driver.dice.index(2);
+        let to = driver.rng.index(2);
         driver.brings(group, to)?;
     }
     driver.waits(SECOND)?;
@@ -185,17 +185,17 @@ fn prepare(driver: &mut Driver, (least, most): (u64, u64)) -> Option<()> {
 
 /// Cuts the links at a random moment, often in one direction first, and runs until the tie is
 /// decided.
-fn strikes(driver: &mut Driver) -> Option<()> {
-    let at = driver.world.now + driver.dice.below(500 * MILLI);
+fn inject(driver: &mut Driver) -> Option<()> {
+    let at = driver.world.now + driver.rng.below(500 * MILLI);
     driver.world.run_until(at).is_none().then_some(())?;
-    let from = driver.dice.index(2);
+    let from = driver.rng.index(2);
     let way = |from: Seat| Kind::Cut(vec![Path { from, to: 1 - from, link: None }]);
-    driver.strikes(way(from), NEVER);
-    if driver.dice.chance(500) {
-        let later = driver.world.now + driver.dice.spread(MILLI, 3 * SECOND);
+    driver.inject(way(from), NEVER);
+    if driver.rng.chance(500) {
+        let later = driver.world.now + driver.rng.spread(MILLI, 3 * SECOND);
         driver.world.run_until(later).is_none().then_some(())?;
     }
-    driver.strikes(way(1 - from), NEVER);
+    driver.inject(way(1 - from), NEVER);
     driver.until(DECIDED, is_decided)
 }
 

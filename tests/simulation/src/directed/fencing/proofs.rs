@@ -5,7 +5,7 @@ use crm_sim::clock::{MILLI, SECOND};
 use crm_sim::faults::{Kind, Wish};
 use crm_sim::models::fence::Device;
 use crm_sim::models::network::Sort;
-use crm_sim::queue::Happening;
+use crm_sim::queue::WorldEvent;
 
 /// A proof is invalid in another epoch (H5). The first coordinator, which runs nothing, proves a
 /// node dead and is then cut off. The dead node boots, elects a second coordinator together with
@@ -19,7 +19,7 @@ pub(in crate::directed) fn old_proof(driver: &mut Driver) -> Option<()> {
     driver.until(60 * SECOND, |world| (0..2).all(|group| !holds(world, first, group)))?;
     let dead = driver.one_of(&others)?;
     let third = *driver.others(&[first, dead]).first()?;
-    driver.strikes(Kind::Crash { seat: dead }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: dead }, FOR_LONG);
     // The dead node's groups need the proof, or else the operator asks for one.
     let _ = driver.asks(first, Wish::Fence { node: dead });
     driver.until(60 * SECOND, |world| {
@@ -29,7 +29,7 @@ pub(in crate::directed) fn old_proof(driver: &mut Driver) -> Option<()> {
     driver.waits(500 * MILLI)?;
     let proved_in = committed(&driver.world).epoch;
     let cut = driver.parts(&[first], &others);
-    driver.world.queue.push(driver.world.now, Happening::PowerOn { seat: dead });
+    driver.world.queue.push(driver.world.now, WorldEvent::PowerOn { seat: dead });
     driver.until(60 * SECOND, |world| committed(world).epoch > proved_in)?;
     driver.waits(4 * SECOND)?;
     let second = leader(&driver.world)?;
@@ -40,7 +40,7 @@ pub(in crate::directed) fn old_proof(driver: &mut Driver) -> Option<()> {
     driver.waits(4 * SECOND)?;
     // Drop the replies to any other candidate.
     driver.loses(first, dead, Sort::PreVoteReply);
-    driver.strikes(Kind::Crash { seat: third }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: third }, FOR_LONG);
     let led = committed(&driver.world).epoch;
     driver.until(30 * SECOND, |world| committed(world).epoch > led)?;
     driver.waits(5 * SECOND)
@@ -58,14 +58,14 @@ pub(in crate::directed) fn tie_winner(driver: &mut Driver) -> Option<()> {
     }
     let winner = *driver.others(&[loser]).first()?;
     let before = committed(&driver.world).epoch;
-    driver.strikes(Kind::Crash { seat: loser }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: loser }, FOR_LONG);
     driver.until(40 * SECOND, |world| !world.devices.requests.is_empty())?;
     let slowness = driver.about(SECOND);
-    driver.strikes(Kind::SlowDisk { seat: winner, slowness }, FOR_LONG);
+    driver.inject(Kind::SlowDisk { seat: winner, slowness }, FOR_LONG);
     driver.until(9 * SECOND, |world| leader(world) == Some(winner))?;
     // Otherwise the loser would be elected while the winner's first record is under way.
     driver.loses(winner, loser, Sort::PreVoteReply);
-    driver.world.queue.push(driver.world.now, Happening::PowerOn { seat: loser });
+    driver.world.queue.push(driver.world.now, WorldEvent::PowerOn { seat: loser });
     driver.until(9 * SECOND, |world| on_disk(world, winner).epoch > before)?;
     driver.waits(7 * SECOND)
 }
@@ -78,7 +78,7 @@ pub(in crate::directed) fn two_of_three(driver: &mut Driver) -> Option<()> {
     let others = driver.others(&[lost]);
     let back = driver.one_of(&others)?;
     let third = *driver.others(&[lost, back]).first()?;
-    driver.strikes(Kind::Crash { seat: back }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: back }, FOR_LONG);
     if owner(&driver.world, 0) != Some(back) && owner(&driver.world, 1) != Some(back) {
         driver.world.wish(lost, Wish::Fence { node: back })?;
     }
@@ -86,15 +86,15 @@ pub(in crate::directed) fn two_of_three(driver: &mut Driver) -> Option<()> {
         world.devices.requests.values().any(|r| r.target == back && r.reported)
     })?;
     driver.waits(2 * SECOND)?;
-    driver.strikes(Kind::Device { target: lost, device: Device::Fails }, FOR_LONG);
-    driver.strikes(Kind::Crash { seat: lost }, FOR_LONG);
+    driver.inject(Kind::Device { target: lost, device: Device::Fails }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: lost }, FOR_LONG);
     driver.waits(500 * MILLI)?;
-    driver.world.queue.push(driver.world.now, Happening::PowerOn { seat: back });
+    driver.world.queue.push(driver.world.now, WorldEvent::PowerOn { seat: back });
     let before = committed(&driver.world).epoch;
     let goes_on = driver.until(60 * SECOND, |world| {
         committed(world).epoch > before && world.machines[third].powered
     });
-    if goes_on.is_none() && driver.world.ghost.violation.is_none() {
+    if goes_on.is_none() && driver.world.truth.violation.is_none() {
         let scene = driver.world.scene(&driver.world.cluster.groups.first()?.id.clone());
         driver.world.blame("a_majority_goes_on_within_bounds", scene);
     }

@@ -23,7 +23,7 @@ pub(in crate::directed) fn restart_cut_off(driver: &mut Driver) -> Option<()> {
     let seat = cut_off(driver)?;
     driver.waits(SECOND / 2)?;
     let back = driver.about(SECOND / 4);
-    driver.strikes(Kind::DaemonCrash { seat }, back);
+    driver.inject(Kind::DaemonCrash { seat }, back);
     driver.waits(20 * SECOND)
 }
 
@@ -32,6 +32,6 @@ pub(in crate::directed) fn restart_cut_off(driver: &mut Driver) -> Option<()> {
 pub(in crate::directed) fn stops_that_hang(driver: &mut Driver) -> Option<()> {
     let seat = cut_off(driver)?;
     let mood = Mood { hang_per_mille: 1_000, only: Some(Action::Stop), ..Mood::default() };
-    driver.strikes(Kind::Agents { seat, mood }, FOR_LONG);
+    driver.inject(Kind::Agents { seat, mood }, FOR_LONG);
     driver.waits(20 * SECOND)
 }

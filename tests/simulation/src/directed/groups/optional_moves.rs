@@ -16,7 +16,7 @@ pub(in crate::directed) fn delayed_failback(driver: &mut Driver) -> Option<()> {
     for _ in 0..3 {
         driver.until(120 * SECOND, |world| runs(world, home, DATABASE))?;
         driver.settles()?;
-        driver.strikes(Kind::Crash { seat: home }, FOR_LONG);
+        driver.inject(Kind::Crash { seat: home }, FOR_LONG);
         driver.until(60 * SECOND, |world| owner(world, DATABASE).is_some_and(|it| it != home))?;
         driver.powers_on(home);
     }
@@ -31,18 +31,18 @@ pub(in crate::directed) fn avoided_groups_part(driver: &mut Driver) -> Option<()
     for checks_fail in [false, true] {
         driver.settles()?;
         let (away, home) = (owner(&driver.world, PAIR[0])?, owner(&driver.world, PAIR[1])?);
-        driver.strikes(Kind::Crash { seat: away }, FOR_LONG);
+        driver.inject(Kind::Crash { seat: away }, FOR_LONG);
         driver.until(60 * SECOND, |world| PAIR.iter().all(|it| runs(world, home, *it)))?;
         driver.powers_on(away);
         driver.until(90 * SECOND, |world| world.machines[away].daemon.is_some())?;
 
         if checks_fail {
             let mood = Mood { fail_per_mille: 800, only: Some(Action::Status), ..Mood::default() };
-            driver.strikes(Kind::Agents { seat: home, mood }, 3 * SECOND);
+            driver.inject(Kind::Agents { seat: home, mood }, 3 * SECOND);
         }
-        let pause = driver.dice.below(800 * MILLI);
+        let pause = driver.rng.below(800 * MILLI);
         driver.waits(pause)?;
-        driver.strikes(Kind::DaemonCrash { seat: home }, 200 * MILLI);
+        driver.inject(Kind::DaemonCrash { seat: home }, 200 * MILLI);
 
         let was_stopped = PAIR.map(|group| (group, Cell::new(false)));
         let both_gave_way = driver.until(30 * SECOND, |world| {

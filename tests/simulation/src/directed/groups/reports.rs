@@ -23,7 +23,7 @@ pub(in crate::directed) fn lost_reports(driver: &mut Driver) -> Option<()> {
     driver.waits(300 * MILLI)?;
     let slowness = driver.about(3 * SECOND);
     let mood = Mood { slowness, only: Some(Action::Stop), ..Mood::default() };
-    driver.strikes(Kind::Agents { seat: through, mood }, FOR_LONG);
+    driver.inject(Kind::Agents { seat: through, mood }, FOR_LONG);
     driver.world.wish(coordinator, Wish::Migrate { group: 0, to: Some(next) })?;
     driver.waits(8 * SECOND)
 }

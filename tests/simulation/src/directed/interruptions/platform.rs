@@ -85,7 +85,7 @@ pub(in crate::directed) fn noise(driver: &mut Driver) -> Option<()> {
     let (first_boots, first_owners) = (boots(&driver.world), owners(&driver.world));
 
     for _ in 0..EVENTS {
-        let lasts = driver.dice.between(100 * MILLI, longest * 6 / 5).min(longest);
+        let lasts = driver.rng.between(100 * MILLI, longest * 6 / 5).min(longest);
         let before = changes(&driver.world);
         let is_pause = disturb(driver, lasts)?;
         driver.until(8 * SECOND, |world| owners(world) != first_owners);
@@ -113,13 +113,13 @@ pub(in crate::directed) fn longest_pauses(driver: &mut Driver) -> Option<()> {
     let before = changes(&driver.world);
 
     for event in 0..EVENTS {
-        let any = driver.dice.index(driver.world.machines.len());
+        let any = driver.rng.index(driver.world.machines.len());
         let seat = if event % 2 == 0 { leader(&driver.world)? } else { any };
-        let lasts = driver.dice.between(100 * MILLI, longest * 3).min(longest);
+        let lasts = driver.rng.between(100 * MILLI, longest * 3).min(longest);
         // Unlike a pause, a freeze lets the watchdog reset the machine before it resumes.
-        let kind = match driver.dice.below(4) {
+        let kind = match driver.rng.below(4) {
             0 => Kind::Pause { seat, ticks: lasts },
-            1 => Kind::Pause { seat, ticks: driver.dice.below(lasts) },
+            1 => Kind::Pause { seat, ticks: driver.rng.below(lasts) },
             _ => Kind::Freeze { seat },
         };
         let detail = format!("after {kind:?} for {} ms", lasts / MILLI);
@@ -146,9 +146,9 @@ fn changes(world: &World) -> u64 {
 
 /// The machine's packets are queued or lost meanwhile, including those of a witness in a store.
 fn pause(driver: &mut Driver, seat: Seat, kind: Kind, lasts: Micros) -> Option<()> {
-    driver.strikes(kind, lasts);
+    driver.inject(kind, lasts);
     let others = Vec::from_iter((0..driver.world.parties()).filter(|it| *it != seat));
-    let cut = driver.dice.chance(500).then(|| driver.parts(&[seat], &others));
+    let cut = driver.rng.chance(500).then(|| driver.parts(&[seat], &others));
     repair_after(driver, lasts, cut)
 }
 
@@ -164,10 +164,10 @@ fn repair_after(
 
 /// Injects a pause or an outage of the network. Returns whether it was a pause.
 fn disturb(driver: &mut Driver, lasts: Micros) -> Option<bool> {
-    let seat = driver.dice.index(driver.world.machines.len());
+    let seat = driver.rng.index(driver.world.machines.len());
     let (all, others) = (driver.others(&[]), driver.others(&[seat]));
     let mut faults = Vec::new();
-    match driver.dice.below(4) {
+    match driver.rng.below(4) {
         0 => faults.push(driver.parts(&all, &all)),
         1 => {
             faults.push(driver.parts(&[seat], &others));
@@ -176,7 +176,7 @@ fn disturb(driver: &mut Driver, lasts: Micros) -> Option<bool> {
             if let Some(check) =
                 driver.world.cluster.checks.iter().position(|it| Some(it) == uplink)
             {
-                faults.push(driver.strikes(Kind::CheckFails { seat: Some(seat), check }, FOR_LONG));
+                faults.push(driver.inject(Kind::CheckFails { seat: Some(seat), check }, FOR_LONG));
             }
         }
         // The machine's clock shows the pause or does not.
@@ -191,19 +191,19 @@ fn disturb(driver: &mut Driver, lasts: Micros) -> Option<bool> {
 /// All machines are shut down, together or in turn, and their boots take up to three minutes.
 pub(in crate::directed) fn power_down(driver: &mut Driver) -> Option<()> {
     prepare(driver)?;
-    if driver.dice.chance(300) {
+    if driver.rng.chance(300) {
         driver.asks(leader(&driver.world)?, Wish::StopCluster)?;
         driver.waits(20 * SECOND)?;
     }
 
-    let (mut seats, in_turn) = (driver.others(&[]), driver.dice.chance(500));
+    let (mut seats, in_turn) = (driver.others(&[]), driver.rng.chance(500));
     while !seats.is_empty() {
-        let seat = seats.remove(driver.dice.index(seats.len()));
-        driver.strikes(Kind::Leave { seat }, FOR_LONG);
+        let seat = seats.remove(driver.rng.index(seats.len()));
+        driver.inject(Kind::Leave { seat }, FOR_LONG);
         if in_turn {
             driver.until(100 * SECOND, |world| world.machines[seat].daemon.is_none())?;
         }
-        let gap = driver.dice.spread(MILLI, if in_turn { 20 * SECOND } else { 300 * MILLI });
+        let gap = driver.rng.spread(MILLI, if in_turn { 20 * SECOND } else { 300 * MILLI });
         driver.waits(gap)?;
     }
     driver.until(100 * SECOND, |world| world.machines.iter().all(|it| it.daemon.is_none()))?;
@@ -212,8 +212,8 @@ pub(in crate::directed) fn power_down(driver: &mut Driver) -> Option<()> {
     // A daemon does not start before its disk answers, while the machine's device reports "on".
     for seat in driver.others(&[]) {
         driver.world.power_off(seat, "shut down");
-        let boot = driver.dice.spread(SECOND, 180 * SECOND);
-        driver.strikes(Kind::HangingDisk { seat }, boot);
+        let boot = driver.rng.spread(SECOND, 180 * SECOND);
+        driver.inject(Kind::HangingDisk { seat }, boot);
         driver.powers_on(seat);
     }
     let booted =

@@ -51,7 +51,7 @@ pub(in crate::directed) fn unsent_record(driver: &mut Driver) -> Option<()> {
 
 /// Each node leaves in order. After each step of that, each node's daemon restarts.
 pub(in crate::directed) fn sweep_leave(driver: &mut Driver) -> Option<()> {
-    driver.world.draws_anew(&driver.dice.fork("world"));
+    driver.world.reseed(&driver.rng.fork("world"));
     driver.settles()?;
     let settled = driver.world.clone();
     for leaves in 0..settled.cluster.nodes.len() {
@@ -65,7 +65,7 @@ pub(in crate::directed) fn sweep_leave(driver: &mut Driver) -> Option<()> {
 /// Each group and service restarts in place, and each owner hands its groups over. After each step
 /// of those stops and starts, the daemon that took it crashes.
 pub(in crate::directed) fn sweep_calls(driver: &mut Driver) -> Option<()> {
-    driver.world.draws_anew(&driver.dice.fork("world"));
+    driver.world.reseed(&driver.rng.fork("world"));
     driver.settles()?;
     let settled = driver.world.clone();
     let coordinator = leader(&settled)?;
@@ -106,12 +106,12 @@ fn sweep(driver: &mut Driver, on_each_node: bool) -> Option<()> {
 
         let active = stepped(&driver.world)?;
         for victim in nodes.clone().filter(|seat| on_each_node || *seat == active) {
-            let dice = Random::new(driver.dice.next());
-            let mut trial = Driver { world: driver.world.clone(), dice };
+            let rng = Random::new(driver.rng.next());
+            let mut trial = Driver { world: driver.world.clone(), rng };
             trial.world.end_daemon(victim, "daemon crash");
 
             // Some restarts take longer than the dead time.
-            let absent = trial.dice.spread(50 * MILLI, 2 * SECOND);
+            let absent = trial.rng.spread(50 * MILLI, 2 * SECOND);
             trial.world.run_until(trial.world.now + absent);
             if recovers(&mut trial).is_none() {
                 driver.world = trial.world;
@@ -119,7 +119,7 @@ fn sweep(driver: &mut Driver, on_each_node: bool) -> Option<()> {
             }
         }
     }
-    driver.world.ghost.violation.is_none().then_some(())
+    driver.world.truth.violation.is_none().then_some(())
 }
 
 /// Starts the daemons that have ended, and demands that all nodes follow one coordinator and that

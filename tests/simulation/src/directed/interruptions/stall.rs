@@ -28,20 +28,20 @@ pub(in crate::directed) fn slow_wake(driver: &mut Driver) -> Option<()> {
     let name = driver.world.machines[sleeper].id.clone();
     let group = driver.world.cluster.groups.first()?.id.clone();
     driver.until(60 * SECOND, |world| {
-        let newest = world.ghost.records.last_key_value();
+        let newest = world.truth.records.last_key_value();
         newest.is_some_and(|(_, seen)| seen.record.owner(&group) == Some(&name))
     })?;
     // Slow disks delay the commit until the sleeper has the record.
     let slowness = driver.about(400 * MILLI);
-    let slow = driver.strikes(Kind::SlowDisk { seat: third, slowness }, FOR_LONG);
+    let slow = driver.inject(Kind::SlowDisk { seat: third, slowness }, FOR_LONG);
     driver.until(SECOND, |world| {
         let stored = world.machines[sleeper].disk.durable().record.as_ref();
         stored.is_some_and(|record| record.owner(&group) == Some(&name))
     })?;
     driver.loses(coordinator, sleeper, Sort::Heartbeat);
     let lasts = driver.about(25 * SECOND);
-    let ticks = driver.dice.between(1_000 * MILLI, 1_800 * MILLI);
-    driver.strikes(Kind::Pause { seat: sleeper, ticks }, lasts);
+    let ticks = driver.rng.between(1_000 * MILLI, 1_800 * MILLI);
+    driver.inject(Kind::Pause { seat: sleeper, ticks }, lasts);
     driver.waits(SECOND)?;
     driver.repairs(slow);
     driver.until(lasts, |world| holds(world, third, 0) || holds(world, coordinator, 0))?;
@@ -60,12 +60,12 @@ pub(in crate::directed) fn hanging_disk(driver: &mut Driver) -> Option<()> {
         return None;
     }
     let others = driver.others(&[coordinator]);
-    driver.strikes(Kind::HangingDisk { seat: coordinator }, FOR_LONG);
+    driver.inject(Kind::HangingDisk { seat: coordinator }, FOR_LONG);
     driver.waits(SECOND)?;
     driver.world.wish(*others.first()?, Wish::Migrate { group: 0, to: None })?;
     let goes_on =
         driver.until(260 * SECOND, |world| others.iter().any(|other| runs(world, *other, 0)));
-    if goes_on.is_none() && driver.world.ghost.violation.is_none() {
+    if goes_on.is_none() && driver.world.truth.violation.is_none() {
         let scene = driver.world.scene(&driver.world.cluster.groups.first()?.id.clone());
         driver.world.blame("a_majority_goes_on_within_bounds", scene);
     }

@@ -18,20 +18,20 @@ pub(in crate::directed) fn follow_advice(driver: &mut Driver) -> Option<()> {
     let nodes = Vec::from_iter(0..driver.world.plan.layout.nodes.len());
     let survivor = driver.one_of(&nodes)?;
     let mut lost = driver.others(&[survivor]);
-    lost.retain(|_| driver.dice.chance(800));
+    lost.retain(|_| driver.rng.chance(800));
 
     let device_faults = lose(driver, survivor, &lost)?;
     recover(driver, survivor, &lost)?;
 
     // The lost machines return while the survivor runs, or just after the survivor has booted too.
-    if driver.dice.chance(400) {
-        driver.strikes(Kind::Crash { seat: survivor }, 2 * SECOND);
+    if driver.rng.chance(400) {
+        driver.inject(Kind::Crash { seat: survivor }, 2 * SECOND);
         driver.until(90 * SECOND, |world| world.machines[survivor].daemon.is_some())?;
     }
     device_faults.into_iter().for_each(|fault| driver.repairs(fault));
     for seat in lost.iter().copied() {
         driver.powers_on(seat);
-        let pause = driver.dice.below(2) * driver.dice.below(5 * SECOND);
+        let pause = driver.rng.below(2) * driver.rng.below(5 * SECOND);
         driver.waits(pause)?;
     }
     driver.waits(30 * SECOND)?;
@@ -39,7 +39,7 @@ pub(in crate::directed) fn follow_advice(driver: &mut Driver) -> Option<()> {
         let warnings =
             own_view(&driver.world, seat).map(|it| it.warning_details).unwrap_or_default();
         if warnings.iter().any(|it| matches!(it, Warning::HistoriesDiverged { .. })) {
-            driver.strikes(Kind::EmptyDisk { seat }, 4 * SECOND);
+            driver.inject(Kind::EmptyDisk { seat }, 4 * SECOND);
             driver.waits(10 * SECOND)?;
         }
     }
@@ -51,8 +51,8 @@ pub(in crate::directed) fn follow_advice(driver: &mut Driver) -> Option<()> {
 fn lose(driver: &mut Driver, survivor: Seat, lost: &[Seat]) -> Option<Vec<usize>> {
     // A database must not lose commits here, because only the operator could accept that.
     let may_lose_changes = driver.world.cluster.managed().next().is_none();
-    if may_lose_changes && driver.dice.chance(400) {
-        driver.strikes(Kind::Crash { seat: survivor }, FOR_LONG);
+    if may_lose_changes && driver.rng.chance(400) {
+        driver.inject(Kind::Crash { seat: survivor }, FOR_LONG);
         driver.waits(5 * SECOND)?;
         for seat in lost.iter().take(1) {
             driver.world.wish(*seat, Wish::Clear);
@@ -62,13 +62,13 @@ fn lose(driver: &mut Driver, survivor: Seat, lost: &[Seat]) -> Option<Vec<usize>
 
     let mut faults = Vec::new();
     for seat in lost.iter().copied() {
-        if driver.dice.chance(500) {
+        if driver.rng.chance(500) {
             let device = Kind::Device { target: seat, device: Device::Fails };
-            faults.push(driver.strikes(device, FOR_LONG));
+            faults.push(driver.inject(device, FOR_LONG));
         }
-        driver.strikes(Kind::Crash { seat }, FOR_LONG);
-        if may_lose_changes && driver.dice.chance(500) {
-            let pause = driver.dice.spread(MILLI, 4 * SECOND);
+        driver.inject(Kind::Crash { seat }, FOR_LONG);
+        if may_lose_changes && driver.rng.chance(500) {
+            let pause = driver.rng.spread(MILLI, 4 * SECOND);
             driver.waits(pause)?;
         }
     }
@@ -101,7 +101,7 @@ fn recover(driver: &mut Driver, survivor: Seat, lost: &[Seat]) -> Option<()> {
             let dead = lost.iter().find(|seat| driver.world.machines[**seat].id == node);
             let Some(dead) = dead.copied() else { continue };
             accept_loss(&mut driver.world, dead, lost);
-            driver.world.handler_says(survivor, command);
+            driver.world.submit_from_handler(survivor, command);
             driver.waits(SECOND)?;
         }
     }
@@ -153,7 +153,7 @@ fn accept_loss(world: &mut World, dead: Seat, lost: &[Seat]) {
     let living = (0..world.machines.len()).filter(|seat| !lost.contains(seat));
     let after = living.map(|seat| on_disk(world, seat)).max().unwrap_or_default();
     let until = Epoch(after.epoch.0 + crm_sim::models::operator::FAR_EPOCHS);
-    world.ghost.lost.get_or_insert(Lost { node: dead, met: false, apart: false, after, until });
-    world.ghost.confirmed.insert(dead);
-    world.ghost.promises.clear();
+    world.truth.lost.get_or_insert(Lost { node: dead, met: false, apart: false, after, until });
+    world.truth.confirmed.insert(dead);
+    world.truth.promises.clear();
 }

@@ -33,28 +33,28 @@ fn split_and_heal(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let nodes = Vec::from_iter(0..driver.world.plan.layout.nodes.len());
     let mut minority = vec![driver.one_of(&nodes)?];
-    if nodes.len() > 3 && driver.dice.chance(600) {
+    if nodes.len() > 3 && driver.rng.chance(600) {
         minority.push(driver.one_of(&driver.others(&minority))?);
     }
 
-    driver.world.ghost.excused = GIVEN_UP;
+    driver.world.truth.excused = GIVEN_UP;
     let cuts = split(driver, &minority)?;
-    if driver.dice.chance(400) {
+    if driver.rng.chance(400) {
         restart_daemons(driver, &nodes)?;
     }
     for cut in cuts {
         driver.repairs(cut);
-        let pause = driver.dice.below(2) * driver.dice.spread(MILLI, SECOND);
+        let pause = driver.rng.below(2) * driver.rng.spread(MILLI, SECOND);
         driver.waits(pause)?;
     }
     one_owner_remains(driver)?;
 
-    driver.world.ghost.excused = &GIVEN_UP[1..];
-    if driver.dice.chance(500) {
+    driver.world.truth.excused = &GIVEN_UP[1..];
+    if driver.rng.chance(500) {
         restart_daemons(driver, &nodes)?;
     } else {
         let seat = driver.one_of(&nodes)?;
-        driver.strikes(Kind::Crash { seat }, SECOND);
+        driver.inject(Kind::Crash { seat }, SECOND);
     }
     one_owner_remains(driver)
 }
@@ -63,20 +63,20 @@ fn split_and_heal(driver: &mut Driver) -> Option<()> {
 fn split(driver: &mut Driver, minority: &[Seat]) -> Option<Vec<usize>> {
     let others = driver.others(minority);
     for target in 0..driver.world.plan.layout.nodes.len() {
-        driver.strikes(Kind::Device { target, device: Device::Fails }, FOR_LONG);
+        driver.inject(Kind::Device { target, device: Device::Fails }, FOR_LONG);
     }
     let cuts = others.iter().map(|other| driver.parts(minority, &[*other])).collect();
 
     // The others really are off, and boot behind the cut. Or they have been running all the time.
-    let off = if driver.dice.chance(600) { others.as_slice() } else { &[] };
+    let off = if driver.rng.chance(600) { others.as_slice() } else { &[] };
     for seat in off.iter().copied() {
-        driver.strikes(Kind::Crash { seat }, FOR_LONG);
+        driver.inject(Kind::Crash { seat }, FOR_LONG);
     }
     confirm(driver, minority[0], &others)?;
     off.iter().for_each(|seat| driver.powers_on(*seat));
     driver.until(90 * SECOND, all_are_up)?;
 
-    if others.len() == 1 || driver.dice.chance(300) {
+    if others.len() == 1 || driver.rng.chance(300) {
         confirm(driver, others[0], minority)?;
     }
     driver.waits(3 * SECOND)?;
@@ -89,9 +89,9 @@ fn confirm(driver: &mut Driver, seat: Seat, dead: &[Seat]) -> Option<()> {
         driver.waits(3 * SECOND)?;
         let mut last = None;
         for other in dead {
-            driver.world.ghost.confirmed.insert(*other);
+            driver.world.truth.confirmed.insert(*other);
             let node = driver.world.machines[*other].id.clone();
-            last = driver.world.handler_says(seat, Command::OverrideQuorum { node });
+            last = driver.world.submit_from_handler(seat, Command::OverrideQuorum { node });
         }
         driver.waits(SECOND)?;
         if let Some(Outcome::Done { .. }) = last.and_then(|it| driver.world.operator.answer(it)) {
@@ -103,11 +103,11 @@ fn confirm(driver: &mut Driver, seat: Seat, dead: &[Seat]) -> Option<()> {
 
 fn restart_daemons(driver: &mut Driver, nodes: &[Seat]) -> Option<()> {
     for seat in nodes.iter().copied() {
-        if driver.dice.chance(600) {
-            driver.strikes(Kind::DaemonCrash { seat }, 100 * MILLI);
+        if driver.rng.chance(600) {
+            driver.inject(Kind::DaemonCrash { seat }, 100 * MILLI);
         }
     }
-    let pause = driver.dice.spread(MILLI, 2 * SECOND);
+    let pause = driver.rng.spread(MILLI, 2 * SECOND);
     driver.waits(pause)
 }
 

@@ -6,7 +6,7 @@ use crm_core::data::reboot::RebootStep;
 use crm_core::{Input, Shutdown};
 use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::models::fence::Device;
-use crm_sim::queue::{Happening, Seat};
+use crm_sim::queue::{Seat, WorldEvent};
 use crm_sim::world::planned_work::Work;
 
 /// `TimeoutStopSec` of the unit.
@@ -88,7 +88,7 @@ impl Machines {
         for seat in 0..self.states.len() {
             let is_meant_to_be_off = matches!(self.states[seat], State::Off { .. });
             if !is_meant_to_be_off && !driver.world.machines[seat].powered {
-                let off_for = driver.dice.spread(5 * SECOND, 60 * SECOND);
+                let off_for = driver.rng.spread(5 * SECOND, 60 * SECOND);
                 self.switch_off(driver, seat, off_for);
             }
             self.advance_machine(driver, seat);
@@ -100,12 +100,12 @@ impl Machines {
     }
 
     fn advance_machine(&mut self, driver: &mut Driver, seat: Seat) {
-        let Driver { world, dice } = driver;
+        let Driver { world, rng } = driver;
         let (now, machine) = (world.now, &mut world.machines[seat]);
         self.states[seat] = match self.states[seat] {
             State::Reloading { run } if machine.run != run => State::Up,
             State::Reloading { .. } if machine.daemon.is_none() => {
-                let start = Happening::DaemonStarts { seat, boot: machine.boot };
+                let start = WorldEvent::DaemonStarts { seat, boot: machine.boot };
                 return world.queue.push(now + machine.disk.slowness, start);
             }
             State::Updating { until } if now >= until => State::Up,
@@ -113,7 +113,7 @@ impl Machines {
                 return self.updates[seat].take().into_iter().for_each(|it| world.give(seat, it));
             }
             State::ShuttingDown { off_for, .. } if machine.daemon.is_none() => {
-                State::Halting { until: now + dice.spread(500 * MILLI, 5 * SECOND), off_for }
+                State::Halting { until: now + rng.spread(500 * MILLI, 5 * SECOND), off_for }
             }
             State::Halting { until, off_for } if now >= until => {
                 world.power_off(seat, "shut down");
@@ -124,7 +124,7 @@ impl Machines {
                 (machine.lost, machine.disk.hangs) = (false, true);
                 world.devices.moods.insert(seat, Device::Good);
                 world.boot(seat);
-                State::Booting { until: now + dice.spread(3 * SECOND, 30 * SECOND) }
+                State::Booting { until: now + rng.spread(3 * SECOND, 30 * SECOND) }
             }
             State::Booting { .. } if machine.daemon.is_some() => State::Up,
             State::Booting { until } if now >= until => return world.disk_answers(seat),
@@ -141,7 +141,7 @@ impl Machines {
             }
             Work::Reboot(_) if !is_up => {}
             Work::Reboot(order) if order.step == RebootStep::Updating => {
-                let until = driver.world.now + driver.dice.spread(SECOND, 20 * SECOND);
+                let until = driver.world.now + driver.rng.spread(SECOND, 20 * SECOND);
                 self.states[seat] = State::Updating { until };
                 let ended = Input::RebootCommandEnded { since: order.since, error: None };
                 self.updates[seat] = Some(ended);

@@ -35,7 +35,7 @@ struct Day<'a> {
 
 pub(super) fn run(driver: &mut Driver) -> Option<()> {
     let world = &mut driver.world;
-    world.draws_anew(&Random::new(world.plan.seed));
+    world.reseed(&Random::new(world.plan.seed));
     world.machines.iter_mut().for_each(|it| (it.former, it.was_former) = (false, false));
     world.install_drbd(|group| !group.early_takeover);
     world.enable_readiness();
@@ -63,13 +63,13 @@ impl Day<'_> {
         coverage.count_cause(RESTS, timing);
         self.begin(step, seat);
 
-        if self.driver.dice.chance(600) {
-            let delay = self.driver.dice.spread(TICK, step.patience());
+        if self.driver.rng.chance(600) {
+            let delay = self.driver.rng.spread(TICK, step.patience());
             return self.pass(delay);
         }
         self.pass(5 * SECOND)?;
         self.wait_for_rest()?;
-        let delay = self.driver.dice.spread(SECOND, 40 * SECOND);
+        let delay = self.driver.rng.spread(SECOND, 40 * SECOND);
         self.pass(delay)
     }
 
@@ -83,7 +83,7 @@ impl Day<'_> {
         let (world, states) = (&mut self.driver.world, &self.machines.states);
         self.scene.update(world, states, TICK);
         let excuse = self.judge.check(world, &self.scene, states);
-        world.ghost.violation.is_none().then_some(())?;
+        world.truth.violation.is_none().then_some(())?;
         excuse.into_iter().for_each(|excuse| self.follow_advice(excuse));
         self.machines.advance(self.driver);
         Some(())

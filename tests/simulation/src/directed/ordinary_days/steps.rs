@@ -75,7 +75,7 @@ impl Day<'_> {
                 choices.extend(std::iter::repeat_n((step, seat), weight));
             }
         }
-        choices[self.driver.dice.index(choices.len())]
+        choices[self.driver.rng.index(choices.len())]
     }
 
     fn is_possible(&self, step: Step, seat: Seat) -> bool {
@@ -100,7 +100,7 @@ impl Day<'_> {
         let (node, name) = (world.machines[seat].id.clone(), step.name());
         world.trace.line(world.now, node.as_str(), "STEP", format_args!("{name}"));
 
-        let lasts = self.driver.dice.between(10 * SECOND, 60 * SECOND);
+        let lasts = self.driver.rng.between(10 * SECOND, 60 * SECOND);
         match step {
             Step::Standby => self.type_command(Wish::Standby { node: seat }),
             Step::Online => self.type_command(Wish::Online { node: seat }),
@@ -115,11 +115,11 @@ impl Day<'_> {
             Step::Reboot => self.machines.shut_down(self.driver, seat, 0),
             Step::Reload => self.machines.reload(self.driver, seat),
             Step::CrmReboot => {
-                let node = self.driver.dice.chance(500).then_some(node);
+                let node = self.driver.rng.chance(500).then_some(node);
                 self.driver.world.submit(seat, Command::Reboot { node });
             }
-            Step::Backup => _ = self.driver.strikes(Kind::Backup { seat }, lasts),
-            Step::BulkLoad => _ = self.driver.strikes(Kind::BulkLoad, lasts),
+            Step::Backup => _ = self.driver.inject(Kind::Backup { seat }, lasts),
+            Step::BulkLoad => _ = self.driver.inject(Kind::BulkLoad, lasts),
             Step::PowerCut => self.cut_power(seat),
             Step::SitePowerCut => {
                 (0..self.machines.states.len()).for_each(|seat| self.cut_power(seat));
@@ -135,9 +135,9 @@ impl Day<'_> {
 
     /// Often longer than a takeover may take, so that the machine's return hides no outage.
     fn time_off(&mut self) -> Micros {
-        match self.driver.dice.chance(500) {
-            true => self.driver.dice.spread(SECOND, 30 * SECOND),
-            false => self.driver.dice.between(60 * SECOND, 150 * SECOND),
+        match self.driver.rng.chance(500) {
+            true => self.driver.rng.spread(SECOND, 30 * SECOND),
+            false => self.driver.rng.between(60 * SECOND, 150 * SECOND),
         }
     }
 
@@ -150,7 +150,7 @@ impl Day<'_> {
     fn cut_power(&mut self, seat: Seat) {
         let off_for = self.time_off();
         self.machines.cut_power(self.driver, seat, off_for);
-        if self.driver.dice.chance(200) {
+        if self.driver.rng.chance(200) {
             self.driver.world.devices.moods.insert(seat, Device::Fails);
         }
     }

@@ -35,9 +35,9 @@ pub enum Case {
 }
 
 pub(in crate::directed) fn run(driver: &mut Driver, case: Case) -> Option<()> {
-    let home = driver.dice.index(2);
+    let home = driver.rng.index(2);
     if case == Case::UnsafePolicy {
-        driver.strikes(Kind::Drbd(DrbdFault::UnsafePolicy { seat: home }), FOR_LONG);
+        driver.inject(Kind::Drbd(DrbdFault::UnsafePolicy { seat: home }), FOR_LONG);
     }
     driver.settles()?;
     driver.brings(0, home)?;
@@ -50,25 +50,25 @@ pub(in crate::directed) fn run(driver: &mut Driver, case: Case) -> Option<()> {
         Case::SilentOwner => silent_owner(driver, home)?,
         Case::NoTakeover => no_takeover(driver, home)?,
         Case::MarkedFirst => {
-            driver.strikes(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), FOR_LONG);
+            driver.inject(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), FOR_LONG);
             driver.until(10 * SECOND, |world| is_stale(world, standby))?;
             driver.waits(500 * MILLI)?;
-            driver.strikes(Kind::Crash { seat: home }, FOR_LONG);
+            driver.inject(Kind::Crash { seat: home }, FOR_LONG);
         }
         Case::CutAtResyncEnd => write_alone_unnoticed(driver, home),
         Case::OwnerRebootsUnseen => {
-            driver.strikes(Kind::Crash { seat: 2 }, FOR_LONG);
+            driver.inject(Kind::Crash { seat: 2 }, FOR_LONG);
             write_alone_unnoticed(driver, home);
             driver.waits(10 * SECOND)?;
-            driver.strikes(Kind::Crash { seat: home }, SECOND);
+            driver.inject(Kind::Crash { seat: home }, SECOND);
             // An attached disk that has not met its peer is not eligible.
-            driver.strikes(Kind::Drbd(DrbdFault::LinkCut { volume: 1 }), FOR_LONG);
+            driver.inject(Kind::Drbd(DrbdFault::LinkCut { volume: 1 }), FOR_LONG);
         }
         Case::StandbyReportsLate => {
             driver.brings(1, home)?;
-            driver.strikes(Kind::Drbd(DrbdFault::StuckWatchdog { seat: standby }), FOR_LONG);
-            driver.strikes(Kind::DaemonCrash { seat: standby }, 30 * SECOND);
-            driver.strikes(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), 6 * SECOND);
+            driver.inject(Kind::Drbd(DrbdFault::StuckWatchdog { seat: standby }), FOR_LONG);
+            driver.inject(Kind::DaemonCrash { seat: standby }, 30 * SECOND);
+            driver.inject(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), 6 * SECOND);
             driver.until(10 * SECOND, |world| is_stale(world, standby))?;
             driver.until(10 * SECOND, |world| !is_stale(world, standby))?;
             write_alone_unnoticed(driver, home);
@@ -76,10 +76,10 @@ pub(in crate::directed) fn run(driver: &mut Driver, case: Case) -> Option<()> {
         }
         Case::CutBeforeStart => cut_before_start(driver)?,
         Case::StandbyGivesUp => {
-            driver.strikes(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), 30 * SECOND);
-            driver.strikes(Kind::Pause { seat: home, ticks: 0 }, 10 * SECOND);
+            driver.inject(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), 30 * SECOND);
+            driver.inject(Kind::Pause { seat: home, ticks: 0 }, 10 * SECOND);
             driver.until(EARLY, |world| owner(world, 0) == Some(standby))?;
-            driver.strikes(Kind::Crash { seat: standby }, SECOND);
+            driver.inject(Kind::Crash { seat: standby }, SECOND);
             driver.waits(5 * SECOND)?;
             let serves = |world: &World| runs(world, home, 0) || runs(world, standby, 0);
             driver.until(60 * SECOND, |world| serves(world) && is_guarded(world))?;
@@ -87,10 +87,10 @@ pub(in crate::directed) fn run(driver: &mut Driver, case: Case) -> Option<()> {
         Case::StandbyReboots => {
             hang_for_good(driver, home);
             driver.until(20 * SECOND, |world| is_stale(world, home))?;
-            driver.strikes(Kind::Crash { seat: standby }, SECOND);
+            driver.inject(Kind::Crash { seat: standby }, SECOND);
         }
         Case::UnsafePolicy => {
-            driver.strikes(Kind::Freeze { seat: home }, FOR_LONG);
+            driver.inject(Kind::Freeze { seat: home }, FOR_LONG);
             expect_takeover(driver, standby, false)?;
         }
         Case::OwnerLosesDisk => {
@@ -98,7 +98,7 @@ pub(in crate::directed) fn run(driver: &mut Driver, case: Case) -> Option<()> {
             driver.parts(&[home], &[standby]);
             driver.until(20 * SECOND, |world| is_stale(world, home))?;
             driver.waits(SECOND)?;
-            driver.strikes(Kind::Drbd(DrbdFault::DiskFails { seat: home, volume: 0 }), FOR_LONG);
+            driver.inject(Kind::Drbd(DrbdFault::DiskFails { seat: home, volume: 0 }), FOR_LONG);
         }
     }
     driver.waits(20 * SECOND)
@@ -106,11 +106,11 @@ pub(in crate::directed) fn run(driver: &mut Driver, case: Case) -> Option<()> {
 
 fn silent_owner(driver: &mut Driver, home: Seat) -> Option<()> {
     let lasts = driver.about(6 * SECOND);
-    match driver.dice.below(4) {
-        0 => _ = driver.strikes(Kind::Crash { seat: home }, lasts),
-        1 => _ = driver.strikes(Kind::Pause { seat: home, ticks: 0 }, lasts),
+    match driver.rng.below(4) {
+        0 => _ = driver.inject(Kind::Crash { seat: home }, lasts),
+        1 => _ = driver.inject(Kind::Pause { seat: home, ticks: 0 }, lasts),
         2 => _ = driver.parts(&[home], &driver.others(&[home])),
-        _ => _ = driver.strikes(Kind::Freeze { seat: home }, lasts),
+        _ => _ = driver.inject(Kind::Freeze { seat: home }, lasts),
     }
     expect_takeover(driver, 1 - home, true)?;
     driver.until(30 * SECOND, |world| runs(world, 1 - home, 0))
@@ -118,12 +118,12 @@ fn silent_owner(driver: &mut Driver, home: Seat) -> Option<()> {
 
 fn no_takeover(driver: &mut Driver, home: Seat) -> Option<()> {
     let standby = 1 - home;
-    match driver.dice.below(3) {
-        0 => _ = driver.strikes(Kind::Pause { seat: home, ticks: 0 }, 1_500 * MILLI),
+    match driver.rng.below(3) {
+        0 => _ = driver.inject(Kind::Pause { seat: home, ticks: 0 }, 1_500 * MILLI),
         1 => _ = driver.parts(&[standby], &driver.others(&[standby])),
         _ => {
-            driver.strikes(Kind::Crash { seat: 2 }, FOR_LONG);
-            driver.strikes(Kind::Freeze { seat: home }, FOR_LONG);
+            driver.inject(Kind::Crash { seat: 2 }, FOR_LONG);
+            driver.inject(Kind::Freeze { seat: home }, FOR_LONG);
         }
     }
     expect_takeover(driver, standby, false)
@@ -133,8 +133,8 @@ fn cut_before_start(driver: &mut Driver) -> Option<()> {
     let (preferred, standby) = (0, 1);
     driver.asks(preferred, Wish::Stop { group: 0 })?;
     driver.until(30 * SECOND, |world| owner(world, 0).is_none())?;
-    driver.strikes(Kind::Drbd(DrbdFault::CutAtResyncEnd { volume: 0 }), FOR_LONG);
-    driver.strikes(Kind::Drbd(DrbdFault::Invalidated { seat: standby, volume: 0 }), SECOND);
+    driver.inject(Kind::Drbd(DrbdFault::CutAtResyncEnd { volume: 0 }), FOR_LONG);
+    driver.inject(Kind::Drbd(DrbdFault::Invalidated { seat: standby, volume: 0 }), SECOND);
     driver.waits(8 * SECOND)?;
 
     driver.world.wish(preferred, Wish::Start { group: 0 })?;
@@ -146,14 +146,14 @@ fn cut_before_start(driver: &mut Driver) -> Option<()> {
 /// The owner's daemon hangs, the standby is resynchronised, and the link breaks as that ends.
 fn write_alone_unnoticed(driver: &mut Driver, home: Seat) {
     hang_for_good(driver, home);
-    driver.strikes(Kind::Drbd(DrbdFault::CutAtResyncEnd { volume: 0 }), FOR_LONG);
-    driver.strikes(Kind::Drbd(DrbdFault::DiskFails { seat: 1 - home, volume: 0 }), 200 * MILLI);
+    driver.inject(Kind::Drbd(DrbdFault::CutAtResyncEnd { volume: 0 }), FOR_LONG);
+    driver.inject(Kind::Drbd(DrbdFault::DiskFails { seat: 1 - home, volume: 0 }), 200 * MILLI);
 }
 
 /// The daemon hangs, and no watchdog ends that. DRBD stays connected.
 fn hang_for_good(driver: &mut Driver, seat: Seat) {
-    driver.strikes(Kind::Drbd(DrbdFault::StuckWatchdog { seat }), FOR_LONG);
-    driver.strikes(Kind::Freeze { seat }, FOR_LONG);
+    driver.inject(Kind::Drbd(DrbdFault::StuckWatchdog { seat }), FOR_LONG);
+    driver.inject(Kind::Freeze { seat }, FOR_LONG);
 }
 
 fn expect_takeover(driver: &mut Driver, standby: Seat, is_wanted: bool) -> Option<()> {

@@ -15,12 +15,12 @@ pub(in crate::directed) fn only_holder_dies(driver: &mut Driver) -> Option<()> {
     let primary = owner(&driver.world, DATABASE)?;
     let holder = driver.one_of(&driver.others(&[primary]))?;
     let behind = *driver.others(&[primary, holder]).first()?;
-    driver.strikes(Kind::Cut(vec![Path { from: primary, to: behind, link: Some(0) }]), FOR_LONG);
+    driver.inject(Kind::Cut(vec![Path { from: primary, to: behind, link: Some(0) }]), FOR_LONG);
     driver.waits(500 * MILLI)?;
-    driver.strikes(Kind::Crash { seat: holder }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: holder }, FOR_LONG);
     // The coordinator may or may not have noticed that by now.
-    let pause = driver.dice.below(1500 * MILLI);
+    let pause = driver.rng.below(1500 * MILLI);
     driver.waits(pause)?;
-    driver.strikes(Kind::Death { seat: primary, which: DATABASE, told: true }, SECOND);
+    driver.inject(Kind::Death { seat: primary, which: DATABASE, told: true }, SECOND);
     driver.waits(10 * SECOND)
 }

@@ -36,15 +36,15 @@ pub(in crate::directed) fn half_started_address(driver: &mut Driver) -> Option<(
 pub(in crate::directed) fn chosen_then_restored(driver: &mut Driver) -> Option<()> {
     let seat = choose_the_standby(driver)?;
     driver.world.restore_database(seat, 1)?;
-    driver.strikes(Kind::Rumour { seat, which: DATABASE }, SECOND);
+    driver.inject(Kind::Rumour { seat, which: DATABASE }, SECOND);
     driver.waits(10 * SECOND)
 }
 
 /// The same standby merely restarts, and has to be promoted.
 pub(in crate::directed) fn chosen_then_restarted(driver: &mut Driver) -> Option<()> {
     let seat = choose_the_standby(driver)?;
-    let told = driver.dice.chance(500);
-    driver.strikes(Kind::Death { seat, which: DATABASE, told }, SECOND);
+    let told = driver.rng.chance(500);
+    driver.inject(Kind::Death { seat, which: DATABASE, told }, SECOND);
 
     if driver.until(30 * SECOND, |world| runs(world, seat, ADDRESS)).is_none() {
         let detail = driver.world.lacking().unwrap_or_default();
@@ -62,11 +62,11 @@ fn choose_the_standby(driver: &mut Driver) -> Option<Seat> {
     // Any new record stores what the standby has acknowledged.
     driver.asks(primary, Wish::Clear)?;
 
-    driver.strikes(Kind::Crash { seat: primary }, FOR_LONG);
-    let slow_disk = driver.strikes(Kind::SlowDisk { seat, slowness: 1200 * MILLI }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: primary }, FOR_LONG);
+    let slow_disk = driver.inject(Kind::SlowDisk { seat, slowness: 1200 * MILLI }, FOR_LONG);
 
     driver.until(60 * SECOND, |world| {
-        let newest = world.ghost.records.values().next_back();
+        let newest = world.truth.records.values().next_back();
         let ledger = newest.and_then(|seen| seen.record.ledgers.values().next());
         ledger.is_some_and(|ledger| ledger.primary == world.machines[seat].id)
     })?;

@@ -18,13 +18,13 @@ pub(in crate::directed) fn late_lift(driver: &mut Driver) -> Option<()> {
     let seen = driver.stale_marks(owner, other)?;
     driver.waits(300 * MILLI)?;
     driver.stale_marks(owner, other)?;
-    driver.world.ghost.lacking.entry(group.clone()).or_default().insert(other);
+    driver.world.truth.lacking.entry(group.clone()).or_default().insert(other);
     driver.waits(300 * MILLI)?;
     let late = Command::LiftStaleMark { group, node, mark: seen };
-    let request = driver.world.handler_says(owner, late)?;
+    let request = driver.world.submit_from_handler(owner, late)?;
     driver.until(10 * SECOND, |world| world.operator.answer(request).is_some())?;
     driver.waits(500 * MILLI)?;
-    driver.strikes(Kind::Crash { seat: owner }, FOR_LONG);
+    driver.inject(Kind::Crash { seat: owner }, FOR_LONG);
     // Wait longer than it takes to prove the owner dead.
     driver.waits(40 * SECOND)
 }
@@ -37,7 +37,7 @@ impl Driver {
         let (node, by) = (self.name(other), self.name(owner));
         let reason = "it is written to alone".to_owned();
         let mark = Command::MarkStale { group: group.clone(), node: node.clone(), by, reason };
-        let request = self.world.handler_says(owner, mark)?;
+        let request = self.world.submit_from_handler(owner, mark)?;
         self.until(10 * SECOND, |world| world.operator.answer(request).is_some())?;
         let Some(Outcome::Done { .. }) = self.world.operator.answer(request) else { return None };
         let (_, record) = self.world.newest_committed()?;
