@@ -1,12 +1,16 @@
-//! The commands of scenarios, one line each: read against a cluster's names first, carried out on a
-//! world later.
+//! The commands of scenarios, one per line. A command is first parsed with a cluster's names, and
+//! later carried out on a world.
 //!
-//! `crash|boot|kill|start|leave|upgrade NODE` (`kill` and `start` mean its daemon) ·
-//! `freeze NODE SPAN` (its daemon) · `hang NODE SPAN` (the machine) · `pause NODE SPAN` (and its
-//! clock) · `clock NODE SPAN` · `cut A B [LINK]` · `cut A -> B [LINK]` · `isolate A` · `heal` ·
-//! `agent NODE good|fails|hangs|slow [start|stop|status]` · `dies NODE GROUP/RESOURCE` · `device
-//! NODE good|slow|loses|late|unreported|fails|lies` · `disk NODE good|full|slow` · `check NODE|all
-//! NAME fails|passes` · `operator NODE COMMAND …`
+//! - `crash|boot|kill|start|leave|upgrade NODE` (`kill` and `start` mean the daemon)
+//! - `freeze NODE SPAN` (the daemon), `hang NODE SPAN` (the machine)
+//! - `pause NODE SPAN` (the machine and its clock), `clock NODE SPAN`
+//! - `cut A B [LINK]`, `cut A -> B [LINK]`, `isolate A`, `heal`
+//! - `agent NODE good|fails|hangs|slow [start|stop|status]`
+//! - `dies NODE GROUP/RESOURCE`
+//! - `device NODE good|slow|loses|late|unreported|fails|lies`
+//! - `disk NODE good|full|slow`
+//! - `check NODE|all NAME fails|passes`
+//! - `operator NODE COMMAND …`
 
 use crate::clock::{Micros, SECOND};
 use crate::faults::Wish;
