@@ -10,13 +10,16 @@
 // Tests may print.
 #![cfg_attr(test, allow(clippy::disallowed_macros))]
 
+mod agent_program;
 mod checks;
 mod config;
 mod connections;
 mod control;
+mod event_log;
 mod event_loop;
 mod executor;
 mod fencing;
+mod file_thread;
 #[cfg(fuzzing)]
 pub mod fuzzing;
 mod history;
@@ -29,6 +32,7 @@ mod node_requests;
 mod options;
 mod planned_work;
 mod readiness;
+mod realtime;
 mod services;
 pub mod setup_checks;
 mod startup;
@@ -41,16 +45,16 @@ mod watches;
 mod witness;
 mod witness_store;
 
+pub use agent_program::AgentProgram;
 pub use config::unapplied_config::{CONFIG_MODE, base_of_edit};
-pub use executor::agent_program::AgentProgram;
 pub use fencing::watchdog::unfit as unfit_watchdog;
 pub use keys::{load as load_keys, sync_keys};
 pub use node_requests::VOLUME_STEP_PROGRAM;
 pub use options::{LogKind, Options};
-pub use startup::init_cluster::{create_cluster, create_cluster_with, save_contact};
 pub use startup::join_contact::{ContactProbe, probe_contact, resolve_contact};
 pub use startup::node_name::OwnName;
 pub use startup::reload::{ReloadCheck, check_for_older_daemon};
+pub use store::init_cluster::{create_cluster, create_cluster_with, save_contact};
 pub use store::replace_file;
 pub use support_report::{ReportFiles, ReportRedactor, ReportSource};
 pub use witness::{WitnessOptions, check_files as check_witness_files, serve as serve_witness};
@@ -87,7 +91,7 @@ pub fn run(options: &Options) -> ExitCode {
         return end_without_daemon(startup::reload::check::run(options));
     }
     // Must run before the first thread starts.
-    system::realtime::reserve();
+    realtime::reserve();
     if let Err(problem) = log::install(options.log) {
         return end_without_daemon(Err(problem));
     }

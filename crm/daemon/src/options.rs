@@ -53,7 +53,7 @@ pub struct Options {
     #[arg(long, hide = true, requires = "check")]
     pub for_older_release: bool,
     #[arg(skip)]
-    pub agent_program: crate::AgentProgram,
+    pub agent_program: crate::agent_program::AgentProgram,
 }
 
 /// Where the log goes.

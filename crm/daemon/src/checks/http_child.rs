@@ -2,8 +2,9 @@
 //!
 //! If the child dies or hangs, the results are unknown, and the next probe starts a new one.
 
-use crate::executor::{AGENT_NAME, printable};
-use crate::system::realtime;
+use crate::agent_program::AGENT_NAME;
+use crate::executor::printable;
+use crate::realtime;
 use crm_agents::health_checks::http::{Answer, Outcome, Request, SUBCOMMAND, Target};
 use crm_collections::SortedMap;
 use crm_core::data::checks::{CheckFailure, Health};

@@ -56,7 +56,7 @@ impl ReadAhead {
         }
         let (input, to_loop) = (input.clone(), to_loop.clone());
         let thread = std::thread::Builder::new().name("crmd-read".to_owned());
-        let thread = crate::system::realtime::spawn(thread, move || {
+        let thread = crate::realtime::spawn(thread, move || {
             text_of(&input).map(read);
             to_loop.input(input);
         });

@@ -29,7 +29,7 @@ pub(crate) enum TextJob {
     Received(String),
 }
 
-pub(super) struct RevisionTexts {
+pub(crate) struct RevisionTexts {
     directory: PathBuf,
     /// By the names of their files.
     listed: SortedSet<String>,
@@ -39,7 +39,7 @@ pub(super) struct RevisionTexts {
 }
 
 impl RevisionTexts {
-    pub(super) fn new(state: &Path) -> RevisionTexts {
+    pub(crate) fn new(state: &Path) -> RevisionTexts {
         let (listed, missing, now) = (SortedSet::new(), SortedSet::new(), Instant::now());
         RevisionTexts {
             directory: state.join("configs"),
@@ -50,7 +50,7 @@ impl RevisionTexts {
         }
     }
 
-    pub(super) fn handle(&mut self, job: TextJob, to_loop: &LoopSender) -> io::Result<()> {
+    pub(crate) fn handle(&mut self, job: TextJob, to_loop: &LoopSender) -> io::Result<()> {
         match job {
             TextJob::Keep(digests, in_force) => {
                 self.listed = digests.into_iter().map(file_name).collect();
@@ -91,7 +91,7 @@ impl RevisionTexts {
     }
 
     /// Asks the other nodes if that is due. Returns the time until the next question.
-    pub(super) fn ask_for_missing(&mut self, to_loop: &LoopSender) -> Duration {
+    pub(crate) fn ask_for_missing(&mut self, to_loop: &LoopSender) -> Duration {
         if self.missing.is_empty() {
             return Duration::MAX;
         }

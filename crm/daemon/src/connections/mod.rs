@@ -73,7 +73,7 @@ impl Connections {
         let wake = Arc::new(EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)?);
         let (worker, woken) = (Worker::new(to_loop.clone()), wake.clone());
         let thread = std::thread::Builder::new().name("crmd-tcp".into()).stack_size(STACK_BYTES);
-        crate::system::realtime::spawn(thread, move || worker.run(&inbox, &woken))?;
+        crate::realtime::spawn(thread, move || worker.run(&inbox, &woken))?;
         let (held, delayed_stops) = Default::default();
         Ok(Connections { jobs, wake, to_loop, held, delayed_stops })
     }

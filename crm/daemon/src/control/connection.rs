@@ -28,7 +28,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 const HISTORY_AHEAD: usize = 64;
 /// How long a history request waits for recent events to be written.
 const HISTORY_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
-/// Longer than the event loop's own timeouts in `event_loop/requests.rs`.
+/// Longer than the event loop's own timeouts in `event_loop/requests/mod.rs`.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Serves requests until the client disconnects or hits a limit.

@@ -1,9 +1,9 @@
 //! Binds the control socket and accepts connections, up to a limit.
 
 use super::{Operators, connection};
+use crate::event_log::EventLog;
 use crate::event_loop::loop_event::LoopSender;
 use crate::history::History;
-use crate::history::recent_events::EventLog;
 use crate::masking::Masking;
 use crm_api::{Problem, Refusal, Reply, ReplyLine, encode};
 use nix::unistd::{Group, Uid};

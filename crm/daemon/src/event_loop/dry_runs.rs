@@ -46,7 +46,7 @@ impl DryRuns {
         let (copy, lock, answer_later) =
             (Box::new(node.clone()), self.turn.clone(), answer.clone());
         let thread = std::thread::Builder::new().name("crmd-preview".to_owned());
-        let started = crate::system::realtime::spawn(thread, move || {
+        let started = crate::realtime::spawn(thread, move || {
             let (_turn, begun) = (lock.lock(), Instant::now());
             answer_later(copy.dry_run(scenario));
             // This thread has real-time priority, so a series of previews must leave time to others.

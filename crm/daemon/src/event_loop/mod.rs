@@ -5,7 +5,6 @@
 //! never spin: it sleeps whenever nothing is due.
 
 mod address_probes;
-mod confirm_dead;
 mod dry_runs;
 pub(crate) mod loop_event;
 pub(crate) mod maintenance_timer;
@@ -16,23 +15,21 @@ pub(crate) mod signals;
 pub(crate) mod silence_probes;
 mod spin_guard;
 pub(crate) mod stall_monitor;
-pub(crate) mod timer;
 
-use crate::config::file_thread::FileThread;
 use crate::config::parse_cache::ReadAhead;
 use crate::config::revisions::Revisions;
 use crate::connections::{self, Connections};
 use crate::control::ControlState;
+use crate::event_log::EventLog;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::event_loop::maintenance_timer::MaintenanceTimer;
 use crate::event_loop::outputs::Flow;
 use crate::event_loop::process_thread::ProcessThread;
 use crate::event_loop::requests::PendingRequests;
 use crate::event_loop::stall_monitor::StallMonitor;
-use crate::event_loop::timer::Timer;
 use crate::executor::client_addresses::ClientAddresses;
 use crate::fencing::watchdog::Watchdog;
-use crate::history::recent_events::EventLog;
+use crate::file_thread::FileThread;
 use crate::links::{Links, SideProtocol, Unconfigured};
 use crate::log::timing::mark;
 use crate::node_requests::NodeRequests;
@@ -43,6 +40,7 @@ use crate::store::StoreWriter;
 use crate::store::disk_counters::CounterWriter;
 use crate::system::clock;
 use crate::system::systemd_notify::{self, ServiceWatchdog};
+use crate::system::timer::Timer;
 use crate::watches::Watches;
 use crate::watches::resync_check::{self, ResyncCheck};
 use crate::witness_store::WitnessStoreRequests;

@@ -4,7 +4,6 @@
 //! change to many groups causes hundreds of calls at once. That would delay heartbeats, so the
 //! event loop only submits jobs to this thread and receives their results.
 
-use crate::Options;
 use crate::checks::Checks;
 use crate::event_loop::loop_event::LoopSender;
 use crate::executor::{
@@ -13,12 +12,13 @@ use crate::executor::{
 };
 use crate::fencing::Fencing;
 use crate::masking::Masking;
+use crate::options::Options;
 use crate::planned_work::held_addresses::HeldAddresses;
 use crate::planned_work::move_steps;
 use crate::planned_work::reboot_commands::RebootCommands;
 use crate::readiness::machine::{BmcSettings, Machine};
+use crate::realtime;
 use crate::services::Services;
-use crate::system::realtime;
 use crm_api::Reply;
 use crm_core::Order;
 use crm_core::data::checks::{CheckOrder, CheckRun};

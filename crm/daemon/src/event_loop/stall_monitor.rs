@@ -9,7 +9,8 @@
 
 use crate::event_loop::loop_event::LoopSender;
 use crate::log::timing::mark;
-use crate::system::{clock, realtime};
+use crate::realtime;
+use crate::system::clock;
 use crm_core::Input;
 use crm_core::model::Timing;
 use crm_core::types::time::{Span, Time};

@@ -1,8 +1,8 @@
 //! Entry points for `fuzz/`.
 
-use super::exit_status::{Convention, interpret};
-use super::fd3_reader::Fd3Reader;
-use super::output_tail::{OutputTail, last_line};
+use super::output::fd3_reader::Fd3Reader;
+use super::output::output_tail::{OutputTail, last_line};
+use super::results::exit_status::{Convention, interpret};
 use crm_core::data::operation::Action;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;

@@ -5,74 +5,60 @@
 //! own cgroup. It is reported once none of its processes is left. The exceptions are those that a
 //! successful start or promotion leaves running, and those stuck in the kernel (see `unkillable`).
 
-pub(crate) mod agent_program;
-mod batch_probe;
-mod cgroup;
-mod check_command;
+mod cleanup;
 pub(crate) mod client_addresses;
-mod command_line;
-mod concurrency_limit;
-pub(crate) mod environment;
-mod event_stream;
-mod exit_status;
 pub(crate) mod external_mounts;
-mod failed_start;
-mod fd3_reader;
 #[cfg(fuzzing)]
 pub(crate) mod fuzzing;
-pub(crate) mod helper_program;
-mod hook_output;
 mod journal;
-mod kill_pace;
 mod launch;
 mod mount_order;
-mod orphaned_calls;
-mod output_tail;
-mod proc_environ;
-mod process_tree;
-mod progress_events;
-mod read_only_calls;
-mod reaper;
-mod redact;
-mod script_output;
-pub(crate) mod spawn_retry;
-mod started_markers;
+mod output;
+mod results;
+mod special_calls;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-mod unkillable;
-mod verify_result;
 
-pub(crate) use cgroup::Parent as CgroupParent;
-pub(crate) use check_command::CheckCommand;
-pub(crate) use command_line::{AGENT_NAME, AgentPaths};
-pub(crate) use concurrency_limit::ConcurrencyLimit;
-pub(crate) use environment::{TOKEN, clean as clean_environment};
-pub(crate) use event_stream::{Attribute, listen};
-pub(crate) use fd3_reader::printable;
+pub(crate) use cleanup::orphaned_calls::clean_up_orphaned_calls;
+pub(crate) use cleanup::reaper::{Reaped, Reaper};
+pub(crate) use cleanup::unkillable::Unkillable;
 pub(crate) use journal::{CallKind, Journal, JournalEntry};
-pub(crate) use launch::{AwaitedChildren, ExitReason, Launch};
-pub(crate) use orphaned_calls::clean_up_orphaned_calls;
-pub(crate) use output_tail::last_line;
-pub(crate) use read_only_calls::{Network, OUTPUT, READINESS_OP, ReadOnlyCalls, Validated};
-pub(crate) use reaper::{Reaped, Reaper};
-pub(crate) use redact::Redactor;
-pub(crate) use unkillable::Unkillable;
+pub(crate) use launch::cgroup::Parent as CgroupParent;
+pub(crate) use launch::child::{AwaitedChildren, ExitReason, Launch};
+pub(crate) use launch::command_line::AgentPaths;
+pub(crate) use launch::concurrency_limit::ConcurrencyLimit;
+pub(crate) use launch::environment::{self, TOKEN, clean as clean_environment};
+pub(crate) use launch::spawn_retry;
+pub(crate) use output::fd3_reader::printable;
+pub(crate) use output::output_tail::last_line;
+pub(crate) use output::redact::Redactor;
+pub(crate) use special_calls::check_command::CheckCommand;
+pub(crate) use special_calls::event_stream::{Attribute, listen};
+pub(crate) use special_calls::helper_program;
+pub(crate) use special_calls::read_only_calls::{
+    Network, OUTPUT, READINESS_OP, ReadOnlyCalls, Validated,
+};
 
-use self::spawn_retry::SpawnError;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::log;
 use crate::log::timing::mark;
 use crate::masking::Masking;
 use crate::readiness::orders;
 use crate::watches::Watch;
+use cleanup::{process_tree, reaper};
 use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, SHORTAGE};
 use crm_core::data::readiness::ReadinessOrder;
 use crm_core::types::id::{GroupId, OpId};
-use exit_status::Explanation;
+use launch::spawn_retry::SpawnError;
+use launch::{child, command_line, concurrency_limit};
+use output::{hook_output, progress_events};
+use results::exit_status::{self, Explanation};
+use results::{failed_start, verify_result};
+use special_calls::batch_probe;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -376,7 +362,7 @@ async fn conclude(
     context: &CallContext,
     operation: &Operation,
     (program, convention): (&str, exit_status::Convention),
-    mut running: launch::RunningChild,
+    mut running: child::RunningChild,
     (end, mut left): (Option<ExitReason>, Option<String>),
 ) -> CallResult {
     let action = operation.action;

@@ -29,7 +29,7 @@ pub(super) fn after_call(operation: &Operation, outcome: OpOutcome) {
                 ordered().remove(&path);
             }
         };
-        if crate::system::realtime::spawn(thread, work).is_err() {
+        if crate::realtime::spawn(thread, work).is_err() {
             ordered().remove(&at);
         }
     }

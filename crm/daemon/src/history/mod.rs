@@ -12,7 +12,6 @@ mod clock;
 mod exchange;
 mod file;
 mod read;
-pub(crate) mod recent_events;
 mod sign_of_life;
 mod writer;
 

@@ -87,7 +87,7 @@ fn change(path: &Path, witness: &Path, change: &KeyChange) -> Result<(), String>
             format!("key {} was encrypted with a key that is not in {name}", change.number)
         })?;
     if change.step == KeyStep::Witness {
-        return crate::replace_file(witness, crm_wire::file_with(&key).as_bytes(), 0o600)
+        return crate::store::replace_file(witness, crm_wire::file_with(&key).as_bytes(), 0o600)
             .map_err(|error| format!("{} cannot be written: {error}", witness.display()));
     }
     let refused = |error: crm_wire::RotationError| error.to_string();
@@ -104,7 +104,7 @@ fn change(path: &Path, witness: &Path, change: &KeyChange) -> Result<(), String>
     if text == before {
         return Ok(());
     }
-    crate::replace_file(path, text.as_bytes(), 0o600)
+    crate::store::replace_file(path, text.as_bytes(), 0o600)
         .map_err(|error| format!("{name} cannot be written: {error}"))
 }
 

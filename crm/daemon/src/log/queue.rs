@@ -28,8 +28,8 @@ impl Queue {
             let mut has_priority = false;
             for line in waiting {
                 // This thread starts before the daemon acquires real-time priority.
-                if !has_priority && crate::system::realtime::of_threads().is_some() {
-                    crate::system::realtime::set_thread_priority();
+                if !has_priority && crate::realtime::of_threads().is_some() {
+                    crate::realtime::set_thread_priority();
                     has_priority = true;
                 }
                 write(&line);

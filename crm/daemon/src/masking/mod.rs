@@ -1,6 +1,6 @@
 //! The values that this daemon masks, shared by all of its threads.
 //!
-//! Known secrets are removed from a program's output when it is read (`executor/redact.rs`). The broad rule is applied later, when the
+//! Known secrets are removed from a program's output when it is read (`executor/output/redact.rs`). The broad rule is applied later, when the
 //! reader is known (`control/reader.rs`). A message outlives the configuration whose values it repeats, so those values are remembered.
 
 pub(crate) mod json;

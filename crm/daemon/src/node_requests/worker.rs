@@ -2,7 +2,7 @@
 
 use super::message::{Message, Part, Place};
 use super::volume_step;
-use crate::AgentProgram;
+use crate::agent_program::AgentProgram;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::support_report::ReportSource;
 use crm_api::{PreviousConfig, ReportChunk};
@@ -52,7 +52,7 @@ impl Worker {
         let (source, program, to_loop) = (self.source.clone(), self.program, self.to_loop.clone());
         let thread = std::thread::Builder::new().name("crmd-report".to_owned());
         let work = move || answer(&questions, &source, program, &to_loop);
-        let started = crate::system::realtime::spawn(thread.stack_size(STACK_BYTES), work);
+        let started = crate::realtime::spawn(thread.stack_size(STACK_BYTES), work);
         self.questions = started.ok().map(|_| sender);
     }
 }

@@ -71,7 +71,7 @@ impl Machine {
 
         let (answer, unchecked) = (context.to_loop.clone(), order.clone());
         let thread = std::thread::Builder::new().name("crmd-readiness".to_owned());
-        let started = crate::system::realtime::spawn(thread, move || {
+        let started = crate::realtime::spawn(thread, move || {
             let findings = Some(self.findings(&order, &bmc));
             answer.send(LoopEvent::ReadinessChecked { order, findings });
         });

@@ -23,7 +23,7 @@ pub(super) async fn examine(order: &ResourceOrder, started: Option<SystemTime>) 
     }
     let (order, (answer, found)) = (order.clone(), tokio::sync::oneshot::channel());
     let thread = std::thread::Builder::new().name("crmd-readiness".to_owned());
-    let _ = crate::system::realtime::spawn(thread, move || {
+    let _ = crate::realtime::spawn(thread, move || {
         let missing =
             parameter_paths(&order.spec).filter(|it| !order.runs && !Path::new(it).exists());
         let may_create = missing.map(str::to_owned).collect();

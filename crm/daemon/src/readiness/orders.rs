@@ -47,7 +47,7 @@ async fn setup_fault(order: &ReadinessOrder) -> Option<ReadinessFault> {
     let (cluster, id) = (order.cluster.clone(), order.setup_of.iter().next()?.clone());
     let (answer, found) = oneshot::channel();
     let thread = std::thread::Builder::new().name("crmd-readiness".to_owned());
-    let _ = crate::system::realtime::spawn(thread, move || {
+    let _ = crate::realtime::spawn(thread, move || {
         let _ = answer.send(group_faults(&cluster, cluster.group(&id)).pop());
     });
 

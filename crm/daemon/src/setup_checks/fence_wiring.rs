@@ -101,7 +101,7 @@ impl DrillMarker {
         // An interrupted command must not leave it behind.
         let _ = interruptions().thread_block();
         let text = format!("{} {}", boot_id(), wiring(cluster, node));
-        let _ = crate::replace_file(&marker_file(state), text.as_bytes(), 0o600);
+        let _ = crate::store::replace_file(&marker_file(state), text.as_bytes(), 0o600);
         DrillMarker(marker_file(state))
     }
 }

@@ -1,36 +1,35 @@
 //! Starts the daemon: runs the checks that must pass before the first packet is sent, builds the
 //! subsystems and enters the event loop.
 
-pub(crate) mod init_cluster;
 pub(crate) mod join_contact;
 pub(crate) mod node_name;
 pub(crate) mod preflight;
 pub(crate) mod reload;
-pub(crate) mod state_lock;
 pub(crate) mod state_owner;
 
-use crate::Options;
-use crate::config::file_thread::FileThread;
 use crate::config::unapplied_config::ConfigFile;
 use crate::connections::Connections;
 use crate::control::{ControlSocket, ControlState};
+use crate::event_log::EventLog;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::event_loop::maintenance_timer::MaintenanceTimer;
 use crate::event_loop::process_thread::ProcessThread;
 use crate::event_loop::signals;
 use crate::event_loop::{Daemon, Parts};
 use crate::fencing::watchdog::Watchdog;
+use crate::file_thread::FileThread;
 use crate::history::History;
-use crate::history::recent_events::EventLog;
 use crate::keys::KeyFile;
 use crate::links::{Links, Unconfigured};
 use crate::masking::{self, Masking};
-use crate::startup::init_cluster::make_directory;
+use crate::options::Options;
+use crate::realtime;
 use crate::startup::node_name::OwnName;
 use crate::startup::preflight::Preflight;
 use crate::store::disk_counters::{self, CounterWriter};
-use crate::store::{StateFile, StoreWriter, peer_versions};
-use crate::system::{clock, random, realtime, systemd_notify};
+use crate::store::init_cluster::make_directory;
+use crate::store::{StateFile, StoreWriter, peer_versions, state_lock};
+use crate::system::{clock, random, systemd_notify};
 use crate::watches::Watches;
 use crate::watches::resync_check::ResyncCheck;
 use crate::witness_store::WitnessStoreRequests;

@@ -4,15 +4,14 @@
 //! Nothing here disturbs a running daemon.
 
 use crate::executor::Journal;
+use crate::keys;
 use crate::links::parse_address;
-use crate::startup::init_cluster::{
-    contact_file, make_directory, make_run_directory, read_limited,
-};
+use crate::options::Options;
 use crate::startup::node_name::OwnName;
 use crate::startup::state_owner::{self, Identity};
 use crate::store::StateFile;
+use crate::store::init_cluster::{contact_file, make_directory, make_run_directory, read_limited};
 use crate::system::random;
-use crate::{Options, keys};
 use crm_core::data::record::Stored;
 use crm_core::model::Cluster;
 use crm_core::types::id::StoreId;

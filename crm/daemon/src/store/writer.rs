@@ -70,7 +70,7 @@ impl StoreWriter {
             .name("crmd-store".to_owned())
             .stack_size(STACK_BYTES)
             .spawn(move || {
-                crate::system::realtime::set_thread_priority();
+                crate::realtime::set_thread_priority();
                 match prepare() {
                     Ok(()) => work(&store, &theirs, &to_loop),
                     Err(reason) => to_loop.input(Input::WriteFailed { reason }),
@@ -207,7 +207,7 @@ mod tests {
         let dir = TempDir::new();
         let store = StateFile::new(dir.path());
         let (to_loop, mut inbox) = LoopSender::channel();
-        let hold = || crate::startup::state_lock::hold(&dir.path().join("lock"), "the write", "");
+        let hold = || crate::store::state_lock::hold(&dir.path().join("lock"), "the write", "");
         let writer =
             StoreWriter::start(store.clone(), to_loop, hold().expect("free")).expect("thread");
         for number in 1..=2 {

@@ -1,8 +1,8 @@
-//! Thin wrappers around the operating system: clock, ping, randomness, priority and systemd.
+//! Thin wrappers around the operating system: clock, ping, randomness, systemd and timer.
 
 pub(crate) mod clock;
 pub(crate) mod icmp;
 pub(crate) mod packet_tap;
 pub(crate) mod random;
-pub(crate) mod realtime;
 pub(crate) mod systemd_notify;
+pub(crate) mod timer;

@@ -132,7 +132,7 @@ async fn listen(
         channel: nothing()?,
         cgroup: None,
         priority: None,
-        thread_priority: crate::system::realtime::of_threads(),
+        thread_priority: crate::realtime::of_threads(),
     };
     let source = EventsProcess(spawn.start()?);
     let mut reader = pipe::Receiver::from_owned_fd(reader)?;

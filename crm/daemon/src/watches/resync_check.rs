@@ -111,7 +111,7 @@ fn call(handler: &Path, socket: &Path, group: &GroupId) -> io::Result<Child> {
         channel: nothing()?,
         cgroup: None,
         priority: None,
-        thread_priority: crate::system::realtime::of_threads(),
+        thread_priority: crate::realtime::of_threads(),
     };
     spawn.start()
 }

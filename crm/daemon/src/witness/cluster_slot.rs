@@ -348,7 +348,7 @@ mod tests {
             let Fixture { dir, state, slot, .. } = self;
             drop(slot);
             wait("the end of the writer", || {
-                crate::startup::state_lock::hold(&state.join("lock"), "", "").is_ok()
+                crate::store::state_lock::hold(&state.join("lock"), "", "").is_ok()
             });
             drop(dir);
         }

@@ -1,6 +1,6 @@
 //! The command-line options of a witness, and the paths derived from them.
 
-use crate::LogKind;
+use crate::options::LogKind;
 use clap::Args;
 use std::path::{Path, PathBuf};
 

@@ -5,7 +5,7 @@ use super::network::Network;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::keys;
 use crate::links::{Addresses, Keyring, Origin, Probe};
-use crate::startup::state_lock;
+use crate::store::state_lock;
 use crate::store::{StateFile, StoreWriter};
 use crate::system::random;
 use crm_api::Hinted;
@@ -91,7 +91,7 @@ impl VoterFiles {
             let reason = Hinted::from(error).reason;
             format!("{reason}\nhint: copy the cluster's authkeys there with mode 600")
         })?;
-        crate::startup::init_cluster::make_directory(&place.state)?;
+        crate::store::init_cluster::make_directory(&place.state)?;
         let hint = "its disk hangs: see the kernel's log";
         let lock = state_lock::hold(&place.state.join("lock"), "an unfinished write", hint)?;
         let store = StateFile::new(&place.state);

@@ -8,7 +8,7 @@ mod client;
 pub use check::check_witness_store;
 
 use crate::event_loop::loop_event::LoopSender;
-use crate::system::realtime;
+use crate::realtime;
 use client::Client;
 use crm_core::Input;
 use crm_core::data::witness_store::{StoreAnswer, StoreFailure, StoreFault, StoreRequest};

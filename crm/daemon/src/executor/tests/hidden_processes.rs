@@ -1,8 +1,8 @@
 //! Processes that a naive scan would miss.
 
-use super::super::environment::TOKEN;
-use super::super::process_tree::ProcessTree;
 use super::*;
+use crate::executor::cleanup::process_tree::ProcessTree;
+use crate::executor::launch::environment::TOKEN;
 use crm_test_support::TempDir;
 use std::process::Command;
 

@@ -2,10 +2,11 @@
 
 use super::{LAST_WITHOUT_CHECK, Successor, disk_speed};
 use crate::fencing::watchdog::Watchdog;
+use crate::log;
+use crate::options::Options;
 use crate::startup::preflight::{self, Preflight};
 use crate::startup::state_owner;
 use crate::store::revision_list::without_revisions;
-use crate::{Options, log};
 use crm_core::data::encoding;
 use nix::unistd::{AccessFlags, access};
 

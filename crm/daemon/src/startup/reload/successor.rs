@@ -1,8 +1,8 @@
 //! Runs `crmd --check` with the program now on disk and this daemon's options and environment.
 
 use super::{CHECK_TIMEOUT, LAST_WITHOUT_CHECK, Successor, timeout_message};
+use crate::agent_program::THIS_PROGRAM;
 use crate::event_loop::loop_event::LoopEvent;
-use crate::executor::agent_program::THIS_PROGRAM;
 use crate::executor::{CallContext, ExitReason, Launch, TOKEN};
 use crm_agents::is_executable;
 use std::path::{Path, PathBuf};
