@@ -96,7 +96,7 @@ pub fn run(options: &Options) -> ExitCode {
         return end_without_daemon(Err(problem));
     }
     crm_linux::syscall::keep_memory_private();
-    let (code, patience) = match startup::start(options) {
+    let (code, patience) = match event_loop::start(options) {
         Ok(Some(Shutdown::Keep)) => (KEPT, log::SHORT_FLUSH_TIMEOUT),
         Ok(_) => (0, log::FLUSH_TIMEOUT),
         Err(problem) => {

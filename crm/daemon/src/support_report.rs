@@ -1,7 +1,7 @@
 //! Collects one node's files for `crm report`. Secrets are removed here, before anything leaves the node.
 
 use crate::masking;
-use crate::store::init_cluster::{read_limited, stored_config};
+use crate::store::config_text::{read_limited, stored_config};
 use crm_api::{Client, REPORT_PART_BYTES_MAX, Reply, Request, Snapshot};
 use crm_collections::SortedMap;
 use crm_config::Redactor;

@@ -3,7 +3,7 @@
 //! The cluster state is authoritative. An edited file is never overwritten and never acted on: the
 //! core receives its digest and reports that it differs.
 
-use crate::store::init_cluster::{CONFIG_BYTES_MAX, read_limited, remember_applied};
+use crate::store::config_text::{CONFIG_BYTES_MAX, read_limited, remember_applied};
 use crate::store::replace_file;
 use crm_core::model::split_committed;
 use crm_core::types::digest::digest;

@@ -7,14 +7,18 @@
 mod address_probes;
 mod dry_runs;
 pub(crate) mod loop_event;
-pub(crate) mod maintenance_timer;
-pub(crate) mod outputs;
-pub(crate) mod process_thread;
-pub(crate) mod requests;
-pub(crate) mod signals;
-pub(crate) mod silence_probes;
+mod maintenance_timer;
+mod outputs;
+mod process_thread;
+mod readiness;
+mod requests;
+mod signals;
+mod silence_probes;
 mod spin_guard;
-pub(crate) mod stall_monitor;
+mod stall_monitor;
+mod start;
+
+pub(crate) use start::start;
 
 use crate::config::parse_cache::ReadAhead;
 use crate::config::revisions::Revisions;
@@ -26,16 +30,16 @@ use crate::event_loop::maintenance_timer::MaintenanceTimer;
 use crate::event_loop::outputs::Flow;
 use crate::event_loop::process_thread::ProcessThread;
 use crate::event_loop::requests::PendingRequests;
+use crate::event_loop::requests::between_nodes::NodeRequests;
+use crate::event_loop::requests::reload::PendingReload;
 use crate::event_loop::stall_monitor::StallMonitor;
 use crate::executor::client_addresses::ClientAddresses;
 use crate::fencing::watchdog::Watchdog;
 use crate::file_thread::FileThread;
 use crate::links::{Links, SideProtocol, Unconfigured};
 use crate::log::timing::mark;
-use crate::node_requests::NodeRequests;
 use crate::services::stale_primary::StalePrimaries;
 use crate::startup::node_name::OwnName;
-use crate::startup::reload::PendingReload;
 use crate::store::StoreWriter;
 use crate::store::disk_counters::CounterWriter;
 use crate::system::clock;
@@ -75,67 +79,67 @@ const HISTORY_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The I/O subsystems that the event loop drives.
 #[derive(Debug)]
-pub(crate) struct Parts {
-    pub(crate) links: Links,
-    pub(crate) writer: StoreWriter,
-    pub(crate) counters: CounterWriter,
-    pub(crate) files: FileThread,
-    pub(crate) processes: ProcessThread,
-    pub(crate) connections: Connections,
-    pub(crate) watches: Watches,
-    pub(crate) watchdog: Watchdog,
-    pub(crate) witness_store: WitnessStoreRequests,
-    pub(crate) resync_check: ResyncCheck,
-    pub(crate) maintenance: MaintenanceTimer,
-    pub(crate) revisions: Revisions,
-    pub(crate) node_requests: NodeRequests,
-    pub(crate) shared: Rc<ControlState>,
-    pub(crate) events: Rc<RefCell<EventLog>>,
-    pub(crate) to_loop: LoopSender,
+struct Parts {
+    links: Links,
+    writer: StoreWriter,
+    counters: CounterWriter,
+    files: FileThread,
+    processes: ProcessThread,
+    connections: Connections,
+    watches: Watches,
+    watchdog: Watchdog,
+    witness_store: WitnessStoreRequests,
+    resync_check: ResyncCheck,
+    maintenance: MaintenanceTimer,
+    revisions: Revisions,
+    node_requests: NodeRequests,
+    shared: Rc<ControlState>,
+    events: Rc<RefCell<EventLog>>,
+    to_loop: LoopSender,
 }
 
 /// The core, its subsystems and the state of the event loop.
-pub(crate) struct Daemon {
-    pub(crate) node: Node,
-    pub(crate) id: NodeId,
-    pub(crate) incarnation: Incarnation,
-    pub(crate) parts: Parts,
-    pub(crate) unconfigured: Unconfigured,
-    pub(crate) started: Time,
-    pub(crate) requests: PendingRequests,
-    pub(crate) read_ahead: ReadAhead,
+struct Daemon {
+    node: Node,
+    id: NodeId,
+    incarnation: Incarnation,
+    parts: Parts,
+    unconfigured: Unconfigured,
+    started: Time,
+    requests: PendingRequests,
+    read_ahead: ReadAhead,
     dry_runs: dry_runs::DryRuns,
-    pub(crate) stall_monitor: StallMonitor,
-    pub(crate) stale: StalePrimaries,
-    pub(crate) readiness: crate::readiness::OpenChecks,
+    stall_monitor: StallMonitor,
+    stale: StalePrimaries,
+    readiness: readiness::OpenChecks,
     /// The configuration text in force.
-    pub(crate) config: Option<Arc<str>>,
+    config: Option<Arc<str>>,
     client_addresses: ClientAddresses,
-    pub(crate) ends_by: Option<Time>,
-    pub(crate) reload: Option<PendingReload>,
+    ends_by: Option<Time>,
+    reload: Option<PendingReload>,
     /// The most recent shutdown request.
-    pub(crate) shutdown: Option<Shutdown>,
+    shutdown: Option<Shutdown>,
     /// The local name, if the daemon started without a cluster, which may spell it differently.
-    pub(crate) joins_as: Option<OwnName>,
+    joins_as: Option<OwnName>,
     /// The cluster spells this node's name differently, so the daemon restarts under that name.
-    pub(crate) renamed: bool,
+    renamed: bool,
     /// Why the last ping of the tie-break address could not be sent.
-    pub(crate) ping_problem: Rc<RefCell<Option<String>>>,
+    ping_problem: Rc<RefCell<Option<String>>>,
     /// Keys that this instance has generated but not yet read back from its key file.
-    pub(crate) pending_keys: SortedSet<KeyId>,
+    pending_keys: SortedSet<KeyId>,
     /// Why the key file is unusable, until it is fixed.
-    pub(crate) keys_refused: Option<String>,
+    keys_refused: Option<String>,
     own_faults: RefCell<crate::links::OwnFaults>,
     silence_probes: RefCell<silence_probes::SilenceProbes>,
     /// The other nodes' protocol versions, as last saved.
     versions: SortedMap<NodeId, u8>,
-    pub(crate) configured_nodes: Vec<NodeId>,
+    configured_nodes: Vec<NodeId>,
     service_watchdog: ServiceWatchdog,
-    pub(crate) longest_turn: Span,
+    longest_turn: Span,
 }
 
 impl Daemon {
-    pub(crate) fn new(
+    fn new(
         node: Node,
         id: NodeId,
         incarnation: Incarnation,
@@ -180,10 +184,7 @@ impl Daemon {
     ///
     /// # Errors
     /// The core halted because of a failure.
-    pub(crate) async fn run(
-        &mut self,
-        inbox: &mut UnboundedReceiver<LoopEvent>,
-    ) -> Result<(), String> {
+    async fn run(&mut self, inbox: &mut UnboundedReceiver<LoopEvent>) -> Result<(), String> {
         signals::catch(&self.parts.to_loop, Shutdown::Leave)?;
         let mut timer = Timer::new().map_err(|error| format!("cannot create a timer: {error}"))?;
         let (name, instance) = (self.id.clone(), self.incarnation.to_string());
@@ -377,7 +378,7 @@ impl Daemon {
     }
 
     /// Sends the final events of an exiting daemon, such as who stopped it, and its last connections.
-    pub(crate) async fn send_last_history(&mut self, mut inbox: UnboundedReceiver<LoopEvent>) {
+    async fn send_last_history(&mut self, mut inbox: UnboundedReceiver<LoopEvent>) {
         let flushed =
             async { tokio::join!(self.parts.files.flushed(), self.parts.connections.flushed()) };
         let _ = tokio::time::timeout(HISTORY_FLUSH_TIMEOUT, flushed).await;
@@ -439,7 +440,7 @@ impl Daemon {
     }
 
     /// Asks the core to shut down.
-    pub(crate) fn end(&mut self, how: Shutdown, by: &str) -> Result<Flow, String> {
+    fn end(&mut self, how: Shutdown, by: &str) -> Result<Flow, String> {
         let (text, timeout) = match how {
             Shutdown::Leave => ("leaves: its groups move or stop", LEAVE_TIMEOUT),
             Shutdown::Keep => ("ends and keeps everything running", KEEP_TIMEOUT),
@@ -454,12 +455,12 @@ impl Daemon {
     }
 
     /// Passes one input to the core and carries out the resulting outputs.
-    pub(crate) fn input(&mut self, input: Input) -> Result<Flow, String> {
+    fn input(&mut self, input: Input) -> Result<Flow, String> {
         self.node.handle(clock::now(), input);
         self.process_outputs()
     }
 
-    pub(crate) fn record(&self, event: impl Into<Event>) {
+    fn record(&self, event: impl Into<Event>) {
         let event = event.into();
         if crate::links::OwnFaults::is_due_after(event.code()) {
             self.check_own_links();
@@ -468,7 +469,7 @@ impl Daemon {
         self.parts.events.borrow_mut().record(event);
     }
 
-    pub(crate) fn check_own_links(&self) {
+    fn check_own_links(&self) {
         let links = self.parts.links.report(&self.node.refused()).links;
         self.own_faults.borrow_mut().check(links, &self.parts.to_loop);
     }

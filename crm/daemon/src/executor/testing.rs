@@ -1,4 +1,4 @@
-//! Small agents and operations for the executor's tests.
+//! Contexts and operations for the executor's tests.
 
 use super::{AgentPaths, AwaitedChildren, CallContext, Journal, Unkillable};
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
@@ -6,7 +6,6 @@ use crm_core::data::operation::{Action, Operation};
 use crm_core::model::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
 use crm_core::types::id::{GroupId, OpId, ResourceId};
 use crm_core::types::time::Span;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -45,19 +44,6 @@ pub(crate) fn call_context(dir: &Path) -> (Rc<CallContext>, UnboundedReceiver<Lo
         to_loop,
     };
     (Rc::new(context), inbox)
-}
-
-pub(crate) fn script(dir: &Path, name: &str, body: &str) {
-    let file = dir.join(name);
-    // Write the file from a separate process. If this one had it open while another thread forked,
-    // executing it would fail with ETXTBSY.
-    let status = std::process::Command::new("/bin/sh")
-        .args(["-c", r#"printf '%s' "$2" > "$1" && chmod 755 "$1""#, "sh"])
-        .arg(&file)
-        .arg(format!("#!/bin/sh\n{body}\n"))
-        .status();
-    assert!(status.is_ok_and(|status| status.success()));
-    assert!(file.metadata().is_ok_and(|meta| meta.permissions().mode() & 0o111 != 0));
 }
 
 /// An operation of group `g`, resource `r`, with a timeout of 5 s.

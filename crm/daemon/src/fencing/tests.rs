@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::event_loop::loop_event::LoopEvent;
-use crate::executor::testing::{call_context, script};
+use crate::executor::testing::call_context;
+use crate::testing::script;
 use crm_core::types::time::Span;
 use crm_test_support::TempDir;
 use std::fs;

@@ -5,25 +5,16 @@
 //! from those alone, so a rotation may be interrupted anywhere. A restarted rotation uses a fresh
 //! key, because a machine that has left the cluster since may hold the earlier one.
 
-use crate::event_loop::Daemon;
-use crate::system::clock;
 use crate::system::random;
 use crm_api::RotationReport;
 use crm_collections::{SortedMap, SortedSet};
-use crm_core::Input;
 use crm_core::data::command::Outcome;
-use crm_core::data::packet::{KeyChange, KeyStep, KeysHeld};
-use crm_core::data::status::NodeState;
-use crm_core::data::status::event::EventData;
-use crm_core::model::WITNESS;
+use crm_core::data::packet::{KeyStep, KeysHeld};
 use crm_core::types::id::NodeId;
 use crm_wire::{AuthKey, AuthKeys, KeyId, MAX_KEYS, Secret};
 
-/// The protocol minor version from which a witness stores the seal of the cluster state.
-const SEALED_SINCE: u8 = 3;
-
 /// The keys that each node holds, including this one.
-type KeysByNode = SortedMap<NodeId, KeysHeld>;
+pub(crate) type KeysByNode = SortedMap<NodeId, KeysHeld>;
 
 /// Which keys are rotated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,128 +24,7 @@ pub(crate) enum KeyScope {
     Witness,
 }
 
-impl Daemon {
-    /// Performs the next step of the rotation to key `to`, or starts one with a new key.
-    ///
-    /// # Errors
-    /// Why nothing was done.
-    pub(crate) fn rotate_keys(
-        &mut self,
-        who: &str,
-        scope: KeyScope,
-        to: Option<u8>,
-    ) -> Result<RotationReport, Outcome> {
-        self.may_rotate(scope)?;
-        let held = self.keys_of_all()?;
-        let first = if scope == KeyScope::Nodes { KeyStep::Accept } else { KeyStep::Witness };
-        let key = match to.map(KeyId) {
-            Some(number) => match self.parts.links.keys().find(number).cloned() {
-                Some(key) => key,
-                // The local key file is still being written and read back.
-                None => return Ok(report(number.0, first, vec![self.id.clone()])),
-            },
-            None => {
-                let key = new_key(&held, scope, self.parts.links.keys(), &self.pending_keys)?;
-                self.pending_keys.insert(key.id());
-                let (by, witness) = (who.to_owned(), scope != KeyScope::Nodes);
-                self.record(EventData::KeyRotation { by, witness, key: key.id().0 });
-                key
-            }
-        };
-        let (number, digest) = (key.id().0, key.secret().digest());
-        let next = match scope {
-            KeyScope::Nodes => next_step(&held, &self.id, (number, digest)),
-            KeyScope::Witness => {
-                let lacks = held.iter().filter(|(_, keys)| keys.witness != Some(digest));
-                let lack: Vec<NodeId> = lacks.map(|(node, _)| node.clone()).collect();
-                (!lack.is_empty()).then_some((KeyStep::Witness, lack))
-            }
-        };
-        let Some((step, nodes)) = next else {
-            return Ok(RotationReport { key: number, step: None, waits_for: Vec::new() });
-        };
-        for node in &nodes {
-            self.send_key_change(node, step, &key)?;
-        }
-        Ok(report(number, step, nodes))
-    }
-
-    /// Refuses rotations that would cost the witness its vote. A witness cannot and should not
-    /// receive the nodes' new keys, and a witness of release 0.1.0 would drop the seal.
-    fn may_rotate(&self, scope: KeyScope) -> Result<(), Outcome> {
-        let witness = NodeId::new(WITNESS);
-        let is_store = self.parts.witness_store.is_in_use();
-        if is_store || self.node.status(clock::now()).witness.is_none() {
-            return Ok(());
-        }
-        let ring = self.parts.links.keyring();
-        let minor = self.node.versions().get(&witness).copied();
-        match scope {
-            KeyScope::Witness if minor.is_some_and(|minor| minor < SEALED_SINCE) => Err(refused(
-                "the witness runs an older crm, which does not support a separate witness key"
-                    .to_owned(),
-                "upgrade it first",
-            )),
-            KeyScope::Nodes
-                if ring.own().witness.is_none() || ring.witness_has_node_keys() == Some(true) =>
-            {
-                Err(refused(
-                    "the witness has the keys of the nodes, and would lose its vote".to_owned(),
-                    "give it its own key with `crm keygen --witness`, then rotate the nodes' keys",
-                ))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// The keys of all configured nodes. Fails unless all are reachable and report their keys.
-    fn keys_of_all(&self) -> Result<KeysByNode, Outcome> {
-        let status = self.node.status(clock::now());
-        let ring = self.parts.links.keyring();
-        let mut held = KeysByNode::from([(self.id.clone(), ring.own().clone())]);
-        for node in status.nodes.iter().filter(|node| node.id != self.id) {
-            if !matches!(node.state, NodeState::Online | NodeState::Joining) {
-                return Err(refused(
-                    format!("node {} is unreachable, so it cannot get a new key", node.id),
-                    "start it first, or remove it from cluster.yaml and run `crm apply`; no key has been dropped",
-                ));
-            }
-            let Some(its) = ring.of(&node.id) else {
-                return Err(refused(
-                    format!("node {} does not report its keys: its crm is too old", node.id),
-                    "upgrade it first",
-                ));
-            };
-            held.insert(node.id.clone(), its.clone());
-        }
-        Ok(held)
-    }
-
-    /// Sends one rotation step to a node, which may be this one.
-    fn send_key_change(
-        &mut self,
-        node: &NodeId,
-        step: KeyStep,
-        key: &AuthKey,
-    ) -> Result<(), Outcome> {
-        let keys = self.parts.links.keys();
-        let common = self.parts.links.keyring().for_node(node);
-        let under = common.and_then(|id| keys.find(id)).unwrap_or(keys.sending());
-        let salt = random::bits().map_err(|problem| refused(problem, ""))?.to_le_bytes();
-        let sealed = key
-            .hand_over(under, salt)
-            .ok_or_else(|| refused("the key could not be sealed".to_owned(), ""))?;
-        let change = KeyChange { step, number: key.id().0, sealed, under: under.id().0 };
-        if *node == self.id {
-            self.parts.files.change_keys(node.clone(), change);
-        } else {
-            self.node.handle(clock::now(), Input::TellKeys { to: node.clone(), change });
-        }
-        Ok(())
-    }
-}
-
-fn report(key: u8, step: KeyStep, waits_for: Vec<NodeId>) -> RotationReport {
+pub(crate) fn report(key: u8, step: KeyStep, waits_for: Vec<NodeId>) -> RotationReport {
     let text = match step {
         KeyStep::Accept => "accept the new key",
         KeyStep::Witness => "take the key for the witness",
@@ -165,7 +35,7 @@ fn report(key: u8, step: KeyStep, waits_for: Vec<NodeId>) -> RotationReport {
 }
 
 /// The next step and the nodes that must take it. `None` once all have only the new key.
-fn next_step(
+pub(crate) fn next_step(
     held: &KeysByNode,
     me: &NodeId,
     (number, digest): (u8, u32),
@@ -190,7 +60,7 @@ fn next_step(
 }
 
 /// Generates a key with a number that no node uses or will use. Witness keys count down from 255.
-fn new_key(
+pub(crate) fn new_key(
     held: &KeysByNode,
     scope: KeyScope,
     own: &AuthKeys,
@@ -219,7 +89,7 @@ fn new_key(
     Ok(AuthKey::new(number, &mut bytes))
 }
 
-fn refused(reason: String, hint: &str) -> Outcome {
+pub(crate) fn refused(reason: String, hint: &str) -> Outcome {
     Outcome::Refused { reason, hint: hint.to_owned() }
 }
 

@@ -20,7 +20,7 @@ pub(crate) enum Part {
 
 impl Part {
     /// The protocol minor version that introduced it.
-    pub(super) fn since(self) -> u8 {
+    pub(crate) fn since(self) -> u8 {
         match self {
             Part::Report => 4,
             Part::PreviousConfig => CHANGES_MINOR,

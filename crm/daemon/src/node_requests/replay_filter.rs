@@ -21,11 +21,11 @@ struct LastQuestion {
 
 /// The last question of each daemon instance, newest first.
 #[derive(Debug, Default)]
-pub(super) struct ReplayFilter(VecDeque<LastQuestion>);
+pub(crate) struct ReplayFilter(VecDeque<LastQuestion>);
 
 impl ReplayFilter {
     /// True if the question is new. It is refused from then on.
-    pub(super) fn admit(&mut self, node: &NodeId, instance: Incarnation, number: u64) -> bool {
+    pub(crate) fn admit(&mut self, node: &NodeId, instance: Incarnation, number: u64) -> bool {
         let is_same_sender = |last: &LastQuestion| last.node == *node && last.instance == instance;
         if self.0.iter().any(|last| is_same_sender(last) && number <= last.number) {
             return false;

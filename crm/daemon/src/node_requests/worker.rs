@@ -29,7 +29,7 @@ const STACK_BYTES: usize = 2 * 1024 * 1024;
 type Question = (NodeId, Place, Option<String>, Option<Arc<PreviousConfig>>);
 
 #[derive(Debug)]
-pub(super) struct Worker {
+pub(crate) struct Worker {
     source: ReportSource,
     program: AgentProgram,
     to_loop: LoopSender,
@@ -37,12 +37,12 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) fn new(source: ReportSource, program: AgentProgram, to_loop: LoopSender) -> Worker {
+    pub(crate) fn new(source: ReportSource, program: AgentProgram, to_loop: LoopSender) -> Worker {
         Worker { source, program, to_loop, questions: None }
     }
 
     /// Never blocks.
-    pub(super) fn ask(&mut self, question: Question) {
+    pub(crate) fn ask(&mut self, question: Question) {
         let sent = self.questions.as_ref().map(|thread| thread.try_send(question.clone()));
         if matches!(sent, Some(Ok(()) | Err(TrySendError::Full(_)))) {
             return;

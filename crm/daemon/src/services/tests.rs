@@ -2,7 +2,8 @@
 
 use super::Services;
 use crate::event_loop::loop_event::LoopEvent;
-use crate::executor::testing::{call_context, script};
+use crate::executor::testing::call_context;
+use crate::testing::script;
 use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::model::{

@@ -1,16 +1,13 @@
 //! Creates the store of a new cluster (`crm init`) and saves the contact address (`crm join`).
 
-use crate::store::{Disk, Spare, StateFile, SystemDisk, make_directories, replace, replace_file};
+use super::config_text::{read_limited, remember_applied_on};
+use super::directories::make_directory;
+use super::{Disk, Spare, StateFile, SystemDisk, make_directories, replace_file};
 use crate::system::random;
 use crm_core::data::record::{Maintenance, Record, Stored};
 use crm_core::types::id::{NodeId, StoreId};
-use std::fs;
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-
-/// Largest configuration that is read, in bytes.
-pub(crate) const CONFIG_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Creates the first node's store from `cluster.yaml` in `config_dir`, with this node as the only
 /// voter (H22).
@@ -50,7 +47,7 @@ pub fn create_cluster_with(
 }
 
 /// Creates the store on any [`Disk`], from a configuration that is known to be valid.
-pub(crate) fn create_cluster_on<D: Disk>(
+pub(super) fn create_cluster_on<D: Disk>(
     disk: D,
     state: &Path,
     node: &NodeId,
@@ -92,50 +89,6 @@ pub fn save_contact(state: &Path, contact: &str) -> Result<(), String> {
         .map_err(|error| format!("{}: {error}", contact_file(state).display()))
 }
 
-/// The configuration in the state file, if this node belongs to a cluster.
-pub(crate) fn stored_config(state: &Path) -> Result<Option<String>, String> {
-    let record = StateFile::new(state).load()?.and_then(|stored| stored.record);
-    Ok(record.map(|record| record.config.text.to_string()))
-}
-
 pub(crate) fn contact_file(state: &Path) -> PathBuf {
     state.join("contact")
-}
-
-/// Saves the digest of the text last written to or read from `cluster.yaml`. If the file later has
-/// another digest, an operator has edited it.
-pub(crate) fn remember_applied(state: &Path, text: &str) -> io::Result<()> {
-    remember_applied_on(&SystemDisk, state, text)
-}
-
-fn remember_applied_on<D: Disk>(disk: &D, state: &Path, text: &str) -> io::Result<()> {
-    let digest = crm_core::types::digest::digest(text.as_bytes());
-    replace(disk, &state.join("applied"), format!("{:032x}\n", digest.0).as_bytes(), 0o600)
-}
-
-pub(crate) fn read_limited(file: &Path) -> Result<String, String> {
-    use io::Read;
-    let mut bytes = Vec::new();
-    fs::File::open(file)
-        .and_then(|opened| opened.take(CONFIG_BYTES_MAX + 1).read_to_end(&mut bytes))
-        .map_err(|error| format!("{} cannot be read: {error}", file.display()))?;
-    if bytes.len() as u64 > CONFIG_BYTES_MAX {
-        return Err(format!("{} is larger than {CONFIG_BYTES_MAX} bytes", file.display()));
-    }
-    Ok(crm_text::decode(&bytes))
-}
-
-/// Creates a directory that only the daemon's user can access.
-pub(crate) fn make_directory(path: &Path) -> Result<(), String> {
-    make_directories(&SystemDisk, path)
-        .map_err(|error| format!("{} cannot be created: {error}", path.display()))
-}
-
-/// Creates a world-readable directory. The socket inside is protected by its own mode.
-pub(crate) fn make_run_directory(path: &Path) -> Result<(), String> {
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o755)
-        .create(path)
-        .map_err(|error| format!("{} cannot be created: {error}", path.display()))
 }

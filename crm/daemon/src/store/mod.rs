@@ -3,6 +3,8 @@
 //! A missing file means a new voter that knows nothing (H22). A damaged file is refused, because a
 //! voter that forgot its vote could vote twice.
 
+pub(crate) mod config_text;
+pub(crate) mod directories;
 mod disk;
 pub(crate) mod disk_counters;
 mod durable;

@@ -181,7 +181,7 @@ fn notify_owners(to_loop: &LoopSender, watched: &WatchedResources, changes: &[Ch
 mod tests {
     use super::*;
     use crate::event_loop::loop_event::LoopEvent;
-    use crate::executor::testing::script;
+    use crate::testing::script;
     use crm_core::types::id::{GroupId, ResourceId};
     use crm_test_support::TempDir;
 

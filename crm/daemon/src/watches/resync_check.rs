@@ -119,7 +119,7 @@ fn call(handler: &Path, socket: &Path, group: &GroupId) -> io::Result<Child> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::executor::testing::script;
+    use crate::testing::script;
     use crm_test_support::TempDir;
     use std::time::{Duration, Instant};
 

@@ -91,7 +91,7 @@ impl VoterFiles {
             let reason = Hinted::from(error).reason;
             format!("{reason}\nhint: copy the cluster's authkeys there with mode 600")
         })?;
-        crate::store::init_cluster::make_directory(&place.state)?;
+        crate::store::directories::make_directory(&place.state)?;
         let hint = "its disk hangs: see the kernel's log";
         let lock = state_lock::hold(&place.state.join("lock"), "an unfinished write", hint)?;
         let store = StateFile::new(&place.state);

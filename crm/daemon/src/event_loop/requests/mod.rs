@@ -1,6 +1,9 @@
 //! Answers client requests, and tracks those that wait for the core.
 
+pub(super) mod between_nodes;
 mod confirm_dead;
+pub(super) mod reload;
+mod rotate_keys;
 
 use crate::config::revision_texts::TextJob;
 use crate::control::ClientRequest;

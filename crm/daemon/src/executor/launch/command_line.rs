@@ -235,7 +235,8 @@ impl AgentPaths {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::executor::testing::{operation, paths, script};
+    use crate::executor::testing::{operation, paths};
+    use crate::testing::script;
     use crm_test_support::TempDir;
 
     #[test]

@@ -5,8 +5,9 @@ mod hidden_processes;
 mod init_scripts;
 mod launching;
 
-use super::testing::{call_context, operation, script};
+use super::testing::{call_context, operation};
 use super::*;
+use crate::testing::script;
 use crm_core::types::time::Span;
 use crm_linux::procfs::nonblocking as procfs;
 use crm_test_support::{TempDir, may_run, skip};

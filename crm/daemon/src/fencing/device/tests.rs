@@ -1,7 +1,8 @@
 //! What counts as a proof for each class of agent. Shell scripts stand in for the fence agents.
 
 use super::*;
-use crate::executor::testing::{call_context, script};
+use crate::executor::testing::call_context;
+use crate::testing::script;
 use crm_test_support::TempDir;
 use std::fs;
 

@@ -12,17 +12,10 @@ pub(crate) mod successor;
 
 pub use older_daemon::{ReloadCheck, check_for_older_daemon};
 
-use crate::event_loop::Daemon;
-use crate::event_loop::outputs::Flow;
-use crate::system::clock;
-use crm_api::{Hinted, Reply};
-use crm_core::Shutdown;
-use crm_core::data::command::Outcome;
-use crm_core::data::status::event::EventData;
+use crm_api::Hinted;
 use crm_core::types::id::{NodeId, Stamp};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use tokio::sync::oneshot;
 
 /// The last release that has no `--check`.
 const LAST_WITHOUT_CHECK: &str = "0.1.0";
@@ -58,7 +51,7 @@ impl Successor {
     }
 
     /// Checks that the next daemon would be the same node, with a state that is no older.
-    fn continues(&self, node: &NodeId, stamp: Stamp) -> Result<(), String> {
+    pub(crate) fn continues(&self, node: &NodeId, stamp: Stamp) -> Result<(), String> {
         if self.node != *node {
             return Err(format!(
                 "it would be node {}, not {node}\nhint: set the host name back",
@@ -84,56 +77,8 @@ fn timeout_message() -> String {
     )
 }
 
-fn refusal(problem: String) -> Hinted {
+pub(crate) fn refusal(problem: String) -> Hinted {
     let Hinted { reason, hint } = Hinted::from(problem);
     let reason = format!("crmd keeps running, because the next one could not rejoin: {reason}");
     Hinted::new(reason, hint)
-}
-
-/// A reload that waits for its check.
-#[derive(Debug)]
-pub(crate) struct PendingReload {
-    by: String,
-    /// The cluster state version when the check began.
-    stamp: Stamp,
-    answers: Vec<oneshot::Sender<Reply>>,
-}
-
-impl Daemon {
-    /// Starts the check unless one is already running.
-    pub(crate) fn reload(&mut self, by: &str, answer: Option<oneshot::Sender<Reply>>) {
-        let pending = self.reload.get_or_insert_with(|| {
-            self.parts.processes.check_successor();
-            let stamp = self.node.status(clock::now()).stamp;
-            PendingReload { by: by.to_owned(), stamp, answers: Vec::new() }
-        });
-        pending.answers.extend(answer);
-    }
-
-    pub(crate) fn successor_checked(
-        &mut self,
-        result: Result<Successor, String>,
-    ) -> Result<Flow, String> {
-        // The node was asked to leave in the meantime.
-        let Some(PendingReload { by, stamp, answers }) = self.reload.take() else {
-            return Ok(Flow::Continue);
-        };
-        let answer = |reply: Reply| {
-            for answer in answers {
-                let _ = answer.send(reply.clone());
-            }
-        };
-        let Err(problem) = result.and_then(|next| next.continues(&self.id, stamp)) else {
-            answer(Reply::Ending);
-            return self.end(Shutdown::Keep, &by);
-        };
-        let why = refusal(problem);
-        self.record(EventData::ReloadRefused {
-            node: self.id.clone(),
-            message: why.clone().one_line(),
-        });
-        let Hinted { reason, hint } = why;
-        answer(Reply::Outcome(Outcome::Refused { reason, hint }));
-        Ok(Flow::Continue)
-    }
 }

@@ -1,8 +1,9 @@
 //! Cleaning up the calls of a previous daemon.
 
 use super::*;
-use crate::executor::testing::{call_context, operation, script};
+use crate::executor::testing::{call_context, operation};
 use crate::executor::{CallKind, JournalEntry};
+use crate::testing::script;
 use crm_core::data::operation::Action;
 use crm_test_support::TempDir;
 use std::io::{BufRead, BufReader};
