@@ -5,10 +5,11 @@ use crate::config::config_watch::ConfigWatch;
 use crate::config::revision_texts::{RevisionTexts, TextJob};
 use crate::config::revisions::Revisions;
 use crate::config::unapplied_config::{ConfigFile, FileState};
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
-use crate::history::{History, HistoryWriter, Reading, keep_renewing};
+use crate::event_sender::EventSender;
+use crate::history::{History, HistoryPayload, HistoryWriter, Reading, keep_renewing};
 use crate::keys::KeyFile;
 use crate::masking::Masking;
+use crate::node_requests::message::Outgoing;
 use crate::options::Options;
 use crate::store::peer_versions;
 use crm_collections::SortedMap;
@@ -16,6 +17,7 @@ use crm_core::Input;
 use crm_core::data::packet::KeyChange;
 use crm_core::data::status::event::{Event, EventData};
 use crm_core::types::id::NodeId;
+use crm_wire::AuthKeys;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -51,6 +53,33 @@ enum FileJob {
     Flush(oneshot::Sender<()>),
 }
 
+/// A message from the thread to the event loop.
+#[derive(Debug)]
+pub(crate) enum FileEvent {
+    Input(Input),
+    Event(Event),
+    /// The key file has changed and is valid.
+    Keys(Box<AuthKeys>),
+    /// The key file has changed and is unusable for this reason.
+    KeysRefused(String),
+    /// A history message to send to other nodes.
+    History(HistoryPayload),
+    /// A message about earlier configurations to send to other nodes.
+    Revisions(Outgoing),
+}
+
+impl From<Event> for FileEvent {
+    fn from(event: Event) -> FileEvent {
+        FileEvent::Event(event)
+    }
+}
+
+impl From<Outgoing> for FileEvent {
+    fn from(message: Outgoing) -> FileEvent {
+        FileEvent::Revisions(message)
+    }
+}
+
 /// The handle for sending jobs to the thread.
 #[derive(Clone, Debug)]
 pub(crate) struct FileThread(Sender<FileJob>);
@@ -64,7 +93,7 @@ impl FileThread {
         options: &Options,
         (me, history): (NodeId, History),
         masking: Masking,
-        to_loop: LoopSender,
+        to_loop: EventSender<FileEvent>,
     ) -> io::Result<FileThread> {
         let (sender, receiver) = channel();
         let (state, edited) = (options.state.clone(), sender.clone());
@@ -85,6 +114,7 @@ impl FileThread {
                     state,
                     history: HistoryWriter::open(me, history.clone(), masking.clone()),
                     masking,
+                    to_nodes: to_loop.narrow(),
                     to_loop,
                 };
                 // Only now, because the writer has read the previous daemon's last sign of life.
@@ -143,7 +173,8 @@ struct Worker {
     texts: RevisionTexts,
     history: HistoryWriter,
     masking: Masking,
-    to_loop: LoopSender,
+    to_nodes: EventSender<Outgoing>,
+    to_loop: EventSender<FileEvent>,
 }
 
 impl Worker {
@@ -171,7 +202,7 @@ impl Worker {
             self.check_files();
             // inotify misses changes on a network file system, so still poll at each summary.
             pause = if watched { self.history.until_due() } else { POLL_INTERVAL };
-            pause = pause.min(self.texts.ask_for_missing(&self.to_loop));
+            pause = pause.min(self.texts.ask_for_missing(&self.to_nodes));
             if self.config_file.has_failed() {
                 pause = pause.min(RETRY_INTERVAL);
             }
@@ -180,7 +211,7 @@ impl Worker {
 
     fn send_history(&mut self) {
         if let Some(payload) = self.history.next_announcement() {
-            self.to_loop.send(LoopEvent::History(payload));
+            self.to_loop.send(FileEvent::History(payload));
         }
     }
 
@@ -199,7 +230,7 @@ impl Worker {
                 }
             }
             FileJob::RevisionTexts(job) => {
-                if let Err(error) = self.texts.handle(job, &self.to_loop) {
+                if let Err(error) = self.texts.handle(job, &self.to_nodes) {
                     let message =
                         format!("the history of the configuration cannot be saved: {error}");
                     self.to_loop.event(EventData::ConfigNotSaved { message });
@@ -234,7 +265,7 @@ impl Worker {
                     self.to_loop.event(event);
                 }
                 if let Some(answer) = answer {
-                    self.to_loop.send(LoopEvent::History(answer));
+                    self.to_loop.send(FileEvent::History(answer));
                 }
             }
             FileJob::Keys(from, change) => {
@@ -256,17 +287,17 @@ impl Worker {
     /// Checks `cluster.yaml` and the key files for changes.
     fn check_files(&mut self) {
         if let Some(FileState { digest, is_outdated }) = self.config_file.changed() {
-            self.to_loop.input(Input::DraftSeen { digest, is_outdated });
+            self.to_loop.send(FileEvent::Input(Input::DraftSeen { digest, is_outdated }));
         }
         match self.keys.changed() {
             None => {}
             Some(Ok((keys, problem))) => {
-                self.to_loop.send(LoopEvent::Keys(Box::new(keys)));
+                self.to_loop.send(FileEvent::Keys(Box::new(keys)));
                 if let Some(problem) = problem {
                     self.to_loop.event(EventData::KeysRefused { message: problem });
                 }
             }
-            Some(Err(problem)) => self.to_loop.send(LoopEvent::KeysRefused(problem)),
+            Some(Err(problem)) => self.to_loop.send(FileEvent::KeysRefused(problem)),
         }
     }
 }

@@ -10,40 +10,57 @@
 // Tests may print.
 #![cfg_attr(test, allow(clippy::disallowed_macros))]
 
+// Each paragraph is a layer, and imports only from the paragraphs before it.
+// `tests/integration/layers.rs` enforces that order.
 mod agent_program;
-mod checks;
-mod config;
-mod connections;
-mod control;
-mod event_log;
-mod event_loop;
-mod executor;
-mod fencing;
-mod file_thread;
-#[cfg(fuzzing)]
-pub mod fuzzing;
-mod history;
-mod keys;
-mod links;
-mod log;
+mod event_sender;
 pub mod machine;
-mod masking;
-mod node_requests;
-mod options;
-mod planned_work;
-mod readiness;
-mod realtime;
-mod services;
-pub mod setup_checks;
-mod startup;
-mod store;
-mod support_report;
 mod system;
 #[cfg(test)]
 mod testing;
+
+mod options;
+
+mod log;
+
+mod realtime;
+
+mod links;
+mod store;
 mod watches;
-mod witness;
 mod witness_store;
+
+mod connections;
+mod keys;
+mod masking;
+pub mod setup_checks;
+
+mod executor;
+mod history;
+
+mod checks;
+mod fencing;
+mod planned_work;
+mod support_report;
+
+mod node_requests;
+mod readiness;
+mod startup;
+
+mod config;
+
+mod file_thread;
+
+mod event_log;
+
+mod control;
+
+mod services;
+mod witness;
+
+mod event_loop;
+#[cfg(fuzzing)]
+pub mod fuzzing;
 
 pub use agent_program::AgentProgram;
 pub use config::unapplied_config::{CONFIG_MODE, base_of_edit};
@@ -92,7 +109,7 @@ pub fn run(options: &Options) -> ExitCode {
     }
     // Must run before the first thread starts.
     realtime::reserve();
-    if let Err(problem) = log::install(options.log) {
+    if let Err(problem) = log::install(options.log, realtime::raise_early_thread) {
         return end_without_daemon(Err(problem));
     }
     crm_linux::syscall::keep_memory_private();

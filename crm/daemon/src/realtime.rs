@@ -100,6 +100,16 @@ pub(crate) fn set_thread_priority() {
     }
 }
 
+/// Sets the priority of a thread that started before [`acquire`]. Returns false as long as the
+/// daemon has no real-time priority.
+pub(crate) fn raise_early_thread() -> bool {
+    let is_permitted = of_threads().is_some();
+    if is_permitted {
+        set_thread_priority();
+    }
+    is_permitted
+}
+
 /// Starts a thread that has real-time priority from its first instruction. An ordinary thread could
 /// be preempted while it holds the heap lock during set-up, and so block the event loop.
 pub(crate) fn spawn(

@@ -3,7 +3,7 @@
 //! While a new configuration takes effect, the core parses the same text several times. A text with
 //! 200 groups takes tens of milliseconds, during which no heartbeat would be sent.
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crm_core::Input;
 use crm_core::data::command::Command;
 use crm_core::data::packet::Message;
@@ -40,28 +40,35 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
 }
 
 /// Delays an input until a thread has parsed its long text, as a slow link or operator might.
-#[derive(Debug, Default)]
-pub(crate) struct ReadAhead(Option<JoinHandle<()>>);
+#[derive(Debug)]
+pub(crate) struct ReadAhead {
+    thread: Option<JoinHandle<()>>,
+    to_loop: EventSender<Input>,
+}
 
 impl ReadAhead {
+    pub(crate) fn new(to_loop: EventSender<Input>) -> ReadAhead {
+        ReadAhead { thread: None, to_loop }
+    }
+
     /// Returns true if the event loop must skip this input. It then comes back through `to_loop`,
     /// or its sender repeats it.
-    pub(crate) fn defers(&mut self, input: &Input, to_loop: &LoopSender) -> bool {
+    pub(crate) fn defers(&mut self, input: &Input) -> bool {
         if text_of(input).is_none_or(|text| text.len() < LONG_BYTES || cached(text).is_some()) {
             return false;
         }
-        if self.0.as_ref().is_some_and(|thread| !thread.is_finished()) {
+        if self.thread.as_ref().is_some_and(|thread| !thread.is_finished()) {
             // Usually this is the same packet, arriving on another link.
             return matches!(input, Input::Packet { .. } | Input::PrecheckWanted { .. });
         }
-        let (input, to_loop) = (input.clone(), to_loop.clone());
+        let (input, to_loop) = (input.clone(), self.to_loop.clone());
         let thread = std::thread::Builder::new().name("crmd-read".to_owned());
         let thread = crate::realtime::spawn(thread, move || {
             text_of(&input).map(read);
             to_loop.input(input);
         });
-        self.0 = thread.ok();
-        self.0.is_some()
+        self.thread = thread.ok();
+        self.thread.is_some()
     }
 }
 
@@ -86,7 +93,6 @@ fn text_of(input: &Input) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event_loop::loop_event::LoopEvent;
     use crm_core::types::id::RequestId;
 
     #[test]
@@ -95,12 +101,12 @@ mod tests {
             request: RequestId(1),
             command: Command::Apply { text: "x".repeat(bytes), base: None, options: None },
         };
-        let (to_loop, mut inbox) = LoopSender::channel();
-        let mut ahead = ReadAhead::default();
-        assert!(!ahead.defers(&apply(LONG_BYTES - 1), &to_loop));
-        assert!(ahead.defers(&apply(LONG_BYTES), &to_loop));
-        drop(to_loop);
-        let Some(LoopEvent::Input(back)) = inbox.blocking_recv() else { panic!("it is lost") };
+        let (to_loop, mut inbox) = EventSender::channel();
+        let mut ahead = ReadAhead::new(to_loop);
+        assert!(!ahead.defers(&apply(LONG_BYTES - 1)));
+        assert!(ahead.defers(&apply(LONG_BYTES)));
+        drop(ahead);
+        let back = inbox.blocking_recv().expect("it returns");
         assert_eq!(text_of(&back).map(str::len), Some(LONG_BYTES));
     }
 

@@ -1,8 +1,8 @@
 //! The texts of the revisions that the record lists, each in a file that is named after its digest.
 //! A node fetches those that it has missed from the others.
 
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
-use crate::node_requests::message::Message;
+use crate::event_sender::EventSender;
+use crate::node_requests::message::{Message, Outgoing};
 use crate::store::replace_file;
 use crm_api::Reply;
 use crm_collections::SortedSet;
@@ -50,7 +50,11 @@ impl RevisionTexts {
         }
     }
 
-    pub(crate) fn handle(&mut self, job: TextJob, to_loop: &LoopSender) -> io::Result<()> {
+    pub(crate) fn handle(
+        &mut self,
+        job: TextJob,
+        to_loop: &EventSender<Outgoing>,
+    ) -> io::Result<()> {
         match job {
             TextJob::Keep(digests, in_force) => {
                 self.listed = digests.into_iter().map(file_name).collect();
@@ -75,10 +79,8 @@ impl RevisionTexts {
                     .filter_map(|it| self.read(it))
                 {
                     room = room.saturating_sub(text.len());
-                    to_loop.send(LoopEvent::RequestMessage(
-                        node.clone(),
-                        Message::Revision { text }.payload(),
-                    ));
+                    to_loop
+                        .send(Outgoing::Answer(node.clone(), Message::Revision { text }.payload()));
                     if room == 0 {
                         break;
                     }
@@ -91,15 +93,14 @@ impl RevisionTexts {
     }
 
     /// Asks the other nodes if that is due. Returns the time until the next question.
-    pub(crate) fn ask_for_missing(&mut self, to_loop: &LoopSender) -> Duration {
+    pub(crate) fn ask_for_missing(&mut self, to_loop: &EventSender<Outgoing>) -> Duration {
         if self.missing.is_empty() {
             return Duration::MAX;
         }
         if self.next_question <= Instant::now() {
             self.next_question = Instant::now() + ASK_EVERY;
             let digests = self.missing.iter().cloned().collect();
-            to_loop
-                .send(LoopEvent::RevisionsWanted(Message::RevisionsWanted { digests }.payload()));
+            to_loop.send(Outgoing::RevisionsWanted(Message::RevisionsWanted { digests }.payload()));
         }
         ASK_EVERY
     }

@@ -19,7 +19,7 @@ mod raw_tcp;
 mod sockets;
 mod worker;
 
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::event_sender::EventSender;
 use crm_agents::metadata::ClaimKind;
 use crm_core::data::operation::{Action, OpOutcome, Operation};
 use crm_core::model::{Cluster, Resource};
@@ -56,19 +56,28 @@ impl Connection {
     }
 }
 
+/// A message to the event loop.
+#[derive(Debug)]
+pub(crate) enum ConnectionEvent {
+    /// A part of a list of connections, to send to the other nodes.
+    ListPart(Vec<u8>),
+    /// This stop of an address need not wait any longer for its clients to be reset.
+    ClientsReset(OpId),
+}
+
 /// The event loop's handle to the thread.
 #[derive(Debug)]
 pub(crate) struct Connections {
     jobs: Sender<Job>,
     wake: Arc<EventFd>,
-    to_loop: LoopSender,
+    to_loop: EventSender<ConnectionEvent>,
     /// The addresses that run here, so that routine status checks do not wake the thread.
     held: BTreeSet<IpAddr>,
     delayed_stops: BTreeMap<OpId, Box<Operation>>,
 }
 
 impl Connections {
-    pub(crate) fn start(to_loop: LoopSender) -> io::Result<Connections> {
+    pub(crate) fn start(to_loop: EventSender<ConnectionEvent>) -> io::Result<Connections> {
         let (jobs, inbox) = channel();
         let wake = Arc::new(EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)?);
         let (worker, woken) = (Worker::new(to_loop.clone()), wake.clone());
@@ -89,7 +98,7 @@ impl Connections {
     }
 
     /// Returns the call, unless it stops an address that runs here. Such a call is kept until a
-    /// [`LoopEvent::ConnectionsReset`], which comes within [`STOP_DELAY_MAX`].
+    /// [`ConnectionEvent::ClientsReset`], which comes within [`STOP_DELAY_MAX`].
     pub(crate) fn before_call(&mut self, operation: Box<Operation>) -> Option<Box<Operation>> {
         if operation.action != Action::Stop {
             return Some(operation);
@@ -105,7 +114,7 @@ impl Connections {
         self.delayed_stops.insert(op, operation);
         tokio::task::spawn_local(async move {
             let _ = tokio::time::timeout(STOP_DELAY_MAX, finished).await;
-            to_loop.send(LoopEvent::ConnectionsReset(op));
+            to_loop.send(ConnectionEvent::ClientsReset(op));
         });
         None
     }

@@ -6,8 +6,8 @@ use super::known::KnownConnections;
 use super::late_clients::LateClients;
 use super::raw_tcp::{self, SynWatch};
 use super::sockets::{self, BATCH, TcpSocket};
-use super::{Connection, addresses, local_clients, message};
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use super::{Connection, ConnectionEvent, addresses, local_clients, message};
+use crate::event_sender::EventSender;
 use crate::log::{self, Target};
 use crm_core::model::{Cluster, ResetConnections};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -80,7 +80,7 @@ struct Tickles {
 
 #[derive(Debug)]
 pub(super) struct Worker {
-    to_loop: LoopSender,
+    to_loop: EventSender<ConnectionEvent>,
     modes: BTreeMap<IpAddr, ResetConnections>,
     held: BTreeSet<IpAddr>,
     shared: BTreeMap<IpAddr, Shared>,
@@ -107,7 +107,7 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) fn new(to_loop: LoopSender) -> Worker {
+    pub(super) fn new(to_loop: EventSender<ConnectionEvent>) -> Worker {
         Worker {
             to_loop,
             modes: BTreeMap::new(),
@@ -391,7 +391,7 @@ impl Worker {
 
     fn step(&mut self) {
         if let Some(payload) = self.outbox.pop_front() {
-            self.to_loop.send(LoopEvent::Connections(payload));
+            self.to_loop.send(ConnectionEvent::ListPart(payload));
         }
         if !self.orphans.is_empty() {
             // Their resets cannot be sent any more, but the server ends the sessions.

@@ -4,7 +4,6 @@ use super::ClientRequest;
 use super::client_rights::Peer;
 use super::listener::{ControlState, FOLLOWERS_MAX};
 use super::reader::Reader;
-use crate::event_loop::loop_event::LoopEvent;
 use crate::masking::Masking;
 use crm_api::{
     ApiError, LINE_BYTES_MAX, Problem, REPLY_BYTES_MAX, Refusal, Reply, ReplyLine, Request,
@@ -113,7 +112,7 @@ async fn answer(
     let _unanswered = Unanswered::count(shared);
     let (sender, receiver) = oneshot::channel();
     let client_request = ClientRequest { request, who: peer.to_string(), answer: sender };
-    shared.to_loop.send(LoopEvent::ClientRequest(client_request));
+    shared.to_loop.send(client_request);
     match timeout(ANSWER_TIMEOUT, receiver).await {
         Ok(Ok(reply)) => writer.reply(reply).await,
         Ok(Err(_)) => {

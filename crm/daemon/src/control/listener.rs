@@ -1,8 +1,8 @@
 //! Binds the control socket and accepts connections, up to a limit.
 
-use super::{Operators, connection};
+use super::{ClientRequest, Operators, connection};
 use crate::event_log::EventLog;
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crate::history::History;
 use crate::masking::Masking;
 use crm_api::{Problem, Refusal, Reply, ReplyLine, encode};
@@ -31,7 +31,7 @@ const GROUP: &str = "crm";
 /// The state that all connections share with the event loop.
 #[derive(Debug)]
 pub(crate) struct ControlState {
-    pub(crate) to_loop: LoopSender,
+    pub(crate) to_loop: EventSender<ClientRequest>,
     pub(crate) events: Rc<RefCell<EventLog>>,
     pub(crate) history: History,
     pub(crate) masking: Masking,
@@ -47,7 +47,7 @@ pub(crate) struct ControlState {
 
 impl ControlState {
     pub(crate) fn new(
-        to_loop: LoopSender,
+        to_loop: EventSender<ClientRequest>,
         events: Rc<RefCell<EventLog>>,
         history: History,
         masking: Masking,

@@ -6,7 +6,7 @@
 
 mod address_probes;
 mod dry_runs;
-pub(crate) mod loop_event;
+mod loop_event;
 mod maintenance_timer;
 mod outputs;
 mod process_thread;
@@ -33,11 +33,13 @@ use crate::event_loop::requests::PendingRequests;
 use crate::event_loop::requests::between_nodes::NodeRequests;
 use crate::event_loop::requests::reload::PendingReload;
 use crate::event_loop::stall_monitor::StallMonitor;
+use crate::executor::CallFinished;
 use crate::executor::client_addresses::ClientAddresses;
 use crate::fencing::watchdog::Watchdog;
 use crate::file_thread::FileThread;
 use crate::links::{Links, SideProtocol, Unconfigured};
 use crate::log::timing::mark;
+use crate::readiness::ReadinessChecked;
 use crate::services::stale_primary::StalePrimaries;
 use crate::startup::node_name::OwnName;
 use crate::store::StoreWriter;
@@ -147,6 +149,7 @@ impl Daemon {
         unconfigured: Unconfigured,
     ) -> Daemon {
         let started = clock::now();
+        let read_ahead = ReadAhead::new(parts.to_loop.narrow());
         let versions = node.versions().clone();
         Daemon {
             node,
@@ -156,7 +159,7 @@ impl Daemon {
             unconfigured,
             started,
             requests: PendingRequests::default(),
-            read_ahead: ReadAhead::default(),
+            read_ahead,
             dry_runs: Default::default(),
             stall_monitor: StallMonitor::default(),
             stale: StalePrimaries::default(),
@@ -317,7 +320,7 @@ impl Daemon {
                 }
                 return self.input(input);
             }
-            LoopEvent::Finished { operation, mut result, watches } => {
+            LoopEvent::Finished(CallFinished { operation, mut result, watches }) => {
                 // A stopped resource may be watched too, such as a possible successor's copy of the
                 // data. The core removes the watches that it does not need.
                 let seen = matches!(
@@ -336,10 +339,7 @@ impl Daemon {
                 mark(format_args!("{action} of {resource} is reported"));
                 return self.input(Input::Finished { op: operation.op, result });
             }
-            LoopEvent::Changed { group, resource, what } => {
-                return self.input(Input::Changed { group, resource, what });
-            }
-            LoopEvent::ReadinessChecked { order, findings } => {
+            LoopEvent::ReadinessChecked(ReadinessChecked { order, findings }) => {
                 return self.readiness_checked(order, findings);
             }
             LoopEvent::Signal(Shutdown::Keep) => self.reload("a signal", None),
@@ -412,7 +412,7 @@ impl Daemon {
         let now = clock::now();
         self.parts.links.set_newest_stamp(self.node.stamp());
         for (input, origin) in self.parts.links.receive(now) {
-            if self.read_ahead.defers(&input, &self.parts.to_loop) {
+            if self.read_ahead.defers(&input) {
                 continue;
             }
             self.node.handle(clock::now(), input);
@@ -471,6 +471,6 @@ impl Daemon {
 
     fn check_own_links(&self) {
         let links = self.parts.links.report(&self.node.refused()).links;
-        self.own_faults.borrow_mut().check(links, &self.parts.to_loop);
+        self.own_faults.borrow_mut().check(links, &self.parts.to_loop.narrow());
     }
 }

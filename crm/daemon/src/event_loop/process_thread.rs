@@ -5,7 +5,7 @@
 //! event loop only submits jobs to this thread and receives their results.
 
 use crate::checks::Checks;
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::executor::{
     AgentCalls, AgentPaths, AwaitedChildren, CallContext, CgroupParent, ConcurrencyLimit, Journal,
     Reaped, Reaper, Unkillable, clean_up_orphaned_calls,
@@ -17,8 +17,10 @@ use crate::planned_work::held_addresses::HeldAddresses;
 use crate::planned_work::move_steps;
 use crate::planned_work::reboot_commands::RebootCommands;
 use crate::readiness::machine::{BmcSettings, Machine};
+use crate::readiness::{ReadinessChecked, orders};
 use crate::realtime;
-use crate::services::Services;
+use crate::services::{Services, stale_primary};
+use crate::startup::reload::successor;
 use crm_api::Reply;
 use crm_core::Order;
 use crm_core::data::checks::{CheckOrder, CheckRun};
@@ -387,6 +389,7 @@ struct Worker {
     bmc: Rc<BmcSettings>,
     held: Rc<HeldAddresses>,
     reboot: RebootCommands,
+    to_loop: LoopSender,
 }
 
 impl Worker {
@@ -408,14 +411,14 @@ impl Worker {
             fence_programs: Rc::default(),
             run: setup.run,
             masking: setup.masking,
-            to_loop: setup.to_loop,
+            to_loop: setup.to_loop.narrow(),
         });
         let events = clean_up_orphaned_calls(&context).await?;
-        let executor = AgentCalls::new(context.clone());
+        let executor = AgentCalls::new(context.clone(), setup.to_loop.narrow());
         let fencing = Rc::new(RefCell::new(Fencing::new(context.clone())));
         let services = Services::new(context.clone());
         let checks = Checks::new(context.clone());
-        setup.reboot.watch_updates(context.to_loop.clone());
+        setup.reboot.watch_updates(setup.to_loop.narrow());
         Ok((
             Worker {
                 held: HeldAddresses::start(context.clone()),
@@ -428,6 +431,7 @@ impl Worker {
                 reaper,
                 machine: setup.machine,
                 bmc: Rc::default(),
+                to_loop: setup.to_loop,
             },
             events,
         ))
@@ -462,30 +466,48 @@ impl Worker {
         }
     }
 
+    fn run(&mut self, operation: Operation) {
+        if operation.validates.is_empty() {
+            return self.executor.run(operation);
+        }
+        self.executor.run_other(operation.op, async move |context, cancelled| {
+            orders::before_restart(&context, &operation, cancelled).await
+        });
+    }
+
+    fn check_readiness(&mut self, order: Box<ReadinessOrder>) {
+        let to_loop = self.to_loop.narrow::<ReadinessChecked>();
+        match order.subject.group().cloned() {
+            Some(group) => {
+                self.executor.run_readiness_check(group, async move |context, mut cancelled| {
+                    let findings = orders::carry_out(&context, &order, &mut cancelled).await;
+                    to_loop.send(ReadinessChecked { order, findings });
+                });
+            }
+            None => {
+                let (context, bmc) = (self.context.clone(), self.bmc.clone());
+                tokio::task::spawn_local(self.machine.clone().check(order, context, bmc, to_loop));
+            }
+        }
+    }
+
     fn handle(&mut self, job: Job) {
         match job {
-            Job::Run(operation) => self.executor.run(*operation),
+            Job::Run(operation) => self.run(*operation),
             Job::RunHook(hook) => {
-                tokio::task::spawn_local(crate::services::stale_primary::run(
-                    self.context.clone(),
-                    hook,
-                ));
+                let (context, requests) = (self.context.clone(), self.to_loop.narrow());
+                tokio::task::spawn_local(stale_primary::run(context, hook, requests));
             }
             Job::CheckSuccessor => {
-                tokio::task::spawn_local(crate::startup::reload::successor::check(
-                    self.context.clone(),
-                ));
+                let (context, to_loop) = (self.context.clone(), self.to_loop.clone());
+                tokio::task::spawn_local(async move {
+                    to_loop.send(LoopEvent::SuccessorChecked(successor::check(&context).await));
+                });
             }
             Job::StartCheck(order) => self.checks.start(*order),
             Job::StopCheck(run) => self.checks.stop(run),
             Job::Reprobe(run, request) => self.checks.reprobe(run, request),
-            Job::CheckReadiness(order) => match order.subject.group().cloned() {
-                Some(group) => self.executor.check_readiness(group, order),
-                None => {
-                    let (context, bmc) = (self.context.clone(), self.bmc.clone());
-                    tokio::task::spawn_local(self.machine.clone().check(order, context, bmc));
-                }
-            },
+            Job::CheckReadiness(order) => self.check_readiness(order),
             Job::MoveStep(order) => {
                 let held = self.held.clone();
                 self.executor.run_other(order.op, async move |context, cancelled| {
@@ -495,9 +517,7 @@ impl Worker {
             Job::Hold(addresses) => self.held.set(&addresses),
             Job::Drained(addresses) => self.checks.note_drained(&addresses),
             Job::Reboot(order) => {
-                tokio::task::spawn_local(
-                    self.reboot.clone().run(order, self.context.to_loop.clone()),
-                );
+                tokio::task::spawn_local(self.reboot.clone().run(order, self.to_loop.narrow()));
             }
             Job::Cancel(op) => self.executor.cancel(op),
             Job::Fence { request, target, device, order } => {

@@ -87,7 +87,7 @@ async fn serve(
     let events = Rc::new(RefCell::new(EventLog::new()));
     masking.remember(masking::saved(&options.state));
     let history = History::new(&options.state);
-    let shared = ControlState::new(to_loop.clone(), events.clone(), history, masking.clone());
+    let shared = ControlState::new(to_loop.narrow(), events.clone(), history, masking.clone());
     let control = ControlSocket::serve(&options.socket(), shared.clone())?;
     // systemd may now request a reload, and an uncaught signal would kill the daemon for good.
     signals::catch(&to_loop, Shutdown::Keep)?;
@@ -118,7 +118,7 @@ fn parts(
     let config_file = ConfigFile::new(options.cluster_file(), options.state.clone());
     let keys = checked.key_file.clone();
     let links = Links::new(
-        to_loop.clone(),
+        to_loop.narrow(),
         &checked.id,
         checked.incarnation,
         checked.keys.clone(),
@@ -126,7 +126,8 @@ fn parts(
     )?;
     let history_of = (checked.id.clone(), shared.history.clone());
     let masking = shared.masking.clone();
-    let files = FileThread::watch(config_file, keys, options, history_of, masking, to_loop.clone());
+    let files =
+        FileThread::watch(config_file, keys, options, history_of, masking, to_loop.narrow());
     let files = files.map_err(no_thread)?;
     events.borrow_mut().attach_history(files.clone());
     Ok(Parts {
@@ -134,22 +135,22 @@ fn parts(
         writer: StoreWriter::start_after(
             first_syncs(options, checked, to_loop.clone()),
             StateFile::new(&options.state),
-            to_loop.clone(),
+            to_loop.narrow(),
             checked.lock.take(),
         )
         .map_err(no_thread)?,
-        counters: CounterWriter::start(&options.state, checked.stored.store, to_loop.clone())
+        counters: CounterWriter::start(&options.state, checked.stored.store, to_loop.narrow())
             .map_err(no_thread)?,
         files,
         processes,
-        connections: Connections::start(to_loop.clone()).map_err(no_thread)?,
-        watches: Watches::new(to_loop.clone()),
-        watchdog: Watchdog::new(to_loop.clone(), options.watchdog_marker()),
-        witness_store: WitnessStoreRequests::new(to_loop.clone()),
+        connections: Connections::start(to_loop.narrow()).map_err(no_thread)?,
+        watches: Watches::new(to_loop.narrow()),
+        watchdog: Watchdog::new(to_loop.narrow(), options.watchdog_marker()),
+        witness_store: WitnessStoreRequests::new(to_loop.narrow()),
         resync_check: ResyncCheck::new(clock::now(), options.socket()),
         maintenance: MaintenanceTimer::open(&options.run),
         revisions: crate::config::revisions::Revisions::load(&options.state, checked.stored.store),
-        node_requests: NodeRequests::new(options, to_loop.clone()),
+        node_requests: NodeRequests::new(options, &to_loop),
         shared,
         events,
         to_loop,

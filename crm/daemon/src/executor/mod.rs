@@ -41,17 +41,15 @@ pub(crate) use special_calls::read_only_calls::{
     Network, OUTPUT, READINESS_OP, ReadOnlyCalls, Validated,
 };
 
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::event_sender::{EventSender, Notice};
 use crate::log;
 use crate::log::timing::mark;
 use crate::masking::Masking;
-use crate::readiness::orders;
 use crate::watches::Watch;
 use cleanup::{process_tree, reaper};
 use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, SHORTAGE};
-use crm_core::data::readiness::ReadinessOrder;
 use crm_core::types::id::{GroupId, OpId};
 use launch::spawn_retry::SpawnError;
 use launch::{child, command_line, concurrency_limit};
@@ -86,13 +84,23 @@ pub(crate) struct CallContext {
     /// Identifies this daemon instance in the tokens of its calls.
     pub(crate) run: String,
     pub(crate) masking: Masking,
-    pub(crate) to_loop: LoopSender,
+    pub(crate) to_loop: EventSender<Notice>,
+}
+
+/// An agent call has finished.
+#[derive(Debug)]
+pub(crate) struct CallFinished {
+    pub(crate) operation: Box<Operation>,
+    pub(crate) result: OpResult,
+    /// The watches that the agent has asked for.
+    pub(crate) watches: Vec<Watch>,
 }
 
 /// The agent calls in progress.
 #[derive(Debug)]
 pub(crate) struct AgentCalls {
     context: Rc<CallContext>,
+    finished: EventSender<CallFinished>,
     open: Rc<RefCell<SortedMap<OpId, oneshot::Sender<()>>>>,
     degraded: progress_events::Degraded,
     /// The readiness checks in progress, each with the sender that cancels it.
@@ -100,27 +108,22 @@ pub(crate) struct AgentCalls {
 }
 
 impl AgentCalls {
-    pub(crate) fn new(context: Rc<CallContext>) -> AgentCalls {
+    pub(crate) fn new(context: Rc<CallContext>, finished: EventSender<CallFinished>) -> AgentCalls {
         AgentCalls {
             context,
+            finished,
             open: Rc::default(),
             readiness: Vec::new(),
             degraded: progress_events::Degraded::default(),
         }
     }
 
-    /// Starts a call, which ends with [`LoopEvent::Finished`].
+    /// Starts a call, which ends with [`CallFinished`].
     pub(crate) fn run(&mut self, operation: Operation) {
-        if !operation.validates.is_empty() {
-            return self.run_other(operation.op, async move |context, cancelled| {
-                orders::before_restart(&context, &operation, cancelled).await
-            });
-        }
-
         let (cancel, cancelled) = oneshot::channel();
         self.open.borrow_mut().insert(operation.op, cancel);
         let (context, open) = (self.context.clone(), self.open.clone());
-        let degraded = self.degraded.clone();
+        let (degraded, finished) = (self.degraded.clone(), self.finished.clone());
         // No call of a readiness check runs beside a start or a stop of its group.
         let changes = operation.action != Action::Status;
         let checks =
@@ -135,7 +138,7 @@ impl AgentCalls {
             mount_order::after_call(&operation, result.outcome);
             degraded.note(&context.to_loop, &operation, &result);
             let operation = Box::new(operation);
-            context.to_loop.send(LoopEvent::Finished { operation, result, watches });
+            finished.send(CallFinished { operation, result, watches });
         });
     }
 
@@ -155,19 +158,20 @@ impl AgentCalls {
         });
     }
 
-    /// Starts the check of a group, which ends with [`LoopEvent::ReadinessChecked`].
-    pub(crate) fn check_readiness(&mut self, group: GroupId, order: Box<ReadinessOrder>) {
-        let (cancel, mut cancelled) = oneshot::channel();
+    /// Starts a readiness check, which the next start or stop in its group cancels.
+    pub(crate) fn run_readiness_check(
+        &mut self,
+        group: GroupId,
+        work: impl AsyncFnOnce(Rc<CallContext>, oneshot::Receiver<()>) + 'static,
+    ) {
+        let (cancel, cancelled) = oneshot::channel();
         let context = self.context.clone();
-        let check = tokio::task::spawn_local(async move {
-            let findings = orders::carry_out(&context, &order, &mut cancelled).await;
-            context.to_loop.send(LoopEvent::ReadinessChecked { order, findings });
-        });
+        let check = tokio::task::spawn_local(async move { work(context, cancelled).await });
         self.readiness.retain(|(.., check)| !check.is_finished());
         self.readiness.push((group, cancel, check));
     }
 
-    /// Kills a call; it still ends with [`LoopEvent::Finished`].
+    /// Kills a call; it still ends with [`CallFinished`].
     pub(crate) fn cancel(&mut self, op: OpId) {
         if let Some(cancel) = self.open.borrow_mut().remove(&op) {
             let _ = cancel.send(());

@@ -1,7 +1,7 @@
 //! Contexts and operations for the executor's tests.
 
 use super::{AgentPaths, AwaitedChildren, CallContext, Journal, Unkillable};
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::event_sender::{EventSender, Notice};
 use crm_core::data::operation::{Action, Operation};
 use crm_core::model::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
 use crm_core::types::id::{GroupId, OpId, ResourceId};
@@ -25,8 +25,8 @@ pub(crate) fn paths(dir: &Path) -> AgentPaths {
     }
 }
 
-pub(crate) fn call_context(dir: &Path) -> (Rc<CallContext>, UnboundedReceiver<LoopEvent>) {
-    let (to_loop, inbox) = LoopSender::channel();
+pub(crate) fn call_context(dir: &Path) -> (Rc<CallContext>, UnboundedReceiver<Notice>) {
+    let (to_loop, inbox) = EventSender::channel();
     // Tests run in parallel in one process, so each needs its own tokens.
     let run = format!("test{:032x}", crate::system::random::bits().expect("random"));
     let context = CallContext {

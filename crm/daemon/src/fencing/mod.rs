@@ -15,7 +15,7 @@ pub(crate) use fence_agent::fuzzing;
 #[cfg(test)]
 mod tests;
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::{EventSender, Notice};
 use crate::executor::CallContext;
 use crm_api::DevicesReport;
 use crm_collections::SortedMap;
@@ -32,7 +32,7 @@ use tokio::sync::oneshot;
 #[derive(Debug)]
 pub(crate) struct Fencing {
     context: Rc<CallContext>,
-    to_loop: LoopSender,
+    to_loop: EventSender<Notice>,
     open: Rc<RefCell<SortedMap<FenceId, oneshot::Sender<()>>>>,
     checks: RoutineChecks,
 }

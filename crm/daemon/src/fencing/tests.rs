@@ -1,7 +1,7 @@
 //! Fencing requests, with shell scripts as devices.
 
 use super::*;
-use crate::event_loop::loop_event::LoopEvent;
+use crate::event_sender::Notice;
 use crate::executor::testing::call_context;
 use crate::testing::script;
 use crm_core::types::time::Span;
@@ -38,7 +38,7 @@ fn fence(dir: &Path, device: Box<FenceDevice>, cancel_when: Option<&Path>) -> Fe
             fencing.cancel(FenceId(3));
         }
         let answer = tokio::time::timeout(Duration::from_secs(20), inbox.recv()).await;
-        let Ok(Some(LoopEvent::Input(Input::Fenced { request, result }))) = answer else {
+        let Ok(Some(Notice::Input(Input::Fenced { request, result }))) = answer else {
             panic!("no answer: {answer:?}")
         };
         assert_eq!(request, FenceId(3));
@@ -187,7 +187,7 @@ fn cluster(devices: &[FenceDevice]) -> Cluster {
 fn with_checks<F: Future<Output = ()>>(
     dir: &Path,
     devices: &[FenceDevice],
-    scenario: impl FnOnce(Fencing, tokio::sync::mpsc::UnboundedReceiver<LoopEvent>) -> F,
+    scenario: impl FnOnce(Fencing, tokio::sync::mpsc::UnboundedReceiver<Notice>) -> F,
 ) {
     nix::sys::prctl::set_child_subreaper(true).expect("subreaper");
     let runtime =
@@ -205,18 +205,18 @@ fn with_checks<F: Future<Output = ()>>(
 }
 
 /// The next message, skipping device times and power readings.
-async fn next(inbox: &mut tokio::sync::mpsc::UnboundedReceiver<LoopEvent>) -> Option<LoopEvent> {
+async fn next(inbox: &mut tokio::sync::mpsc::UnboundedReceiver<Notice>) -> Option<Notice> {
     loop {
         match inbox.recv().await {
-            Some(LoopEvent::Input(Input::DevicesAct { .. } | Input::PowerRead { .. })) => {}
+            Some(Notice::Input(Input::DevicesAct { .. } | Input::PowerRead { .. })) => {}
             other => return other,
         }
     }
 }
 
-async fn next_event(inbox: &mut tokio::sync::mpsc::UnboundedReceiver<LoopEvent>) -> String {
+async fn next_event(inbox: &mut tokio::sync::mpsc::UnboundedReceiver<Notice>) -> String {
     match next(inbox).await {
-        Some(LoopEvent::Event(event)) => format!("{} {}", event.kind, event.text),
+        Some(Notice::Event(event)) => format!("{} {}", event.kind, event.text),
         other => panic!("expected an event, found {other:?}"),
     }
 }
@@ -251,7 +251,7 @@ fn a_device_that_cannot_be_used_is_an_alarm_before_it_is_needed_and_nothing_is_p
             assert!(
                 matches!(
                     told,
-                    LoopEvent::Input(Input::DevicesAct { .. } | Input::PowerRead { on: true, .. })
+                    Notice::Input(Input::DevicesAct { .. } | Input::PowerRead { on: true, .. })
                 ),
                 "{told:?}"
             );
@@ -276,7 +276,7 @@ fn a_hanging_check_gives_way_to_a_real_request() {
         let begun = Instant::now();
         fencing.fence(FenceId(3), NodeId::new("beta"), same, CUT);
         match next(&mut inbox).await {
-            Some(LoopEvent::Input(Input::Fenced { result, .. })) => {
+            Some(Notice::Input(Input::Fenced { result, .. })) => {
                 assert_eq!(result, FenceResult::Off);
             }
             other => panic!("expected the proof, found {other:?}"),
@@ -348,8 +348,7 @@ fn r6_a_status_read_cuts_no_power_and_needs_an_earlier_on() {
             let target = NodeId::new("beta");
             fencing.fence(FenceId(number), target, Box::new(same.clone()), order);
             loop {
-                if let Some(LoopEvent::Input(Input::Fenced { request, result })) =
-                    inbox.recv().await
+                if let Some(Notice::Input(Input::Fenced { request, result })) = inbox.recv().await
                     && request == FenceId(number)
                 {
                     return result;
@@ -425,8 +424,7 @@ fn a_command_whose_check_is_reported_broken_proves_nothing_until_the_check_answe
         assert!(next_event(&mut inbox).await.starts_with("fencing-unreachable "));
         for (request, proves) in [(1, false), (2, true)] {
             fencing.fence(FenceId(request), NodeId::new("beta"), device.clone(), CUT);
-            let Some(LoopEvent::Input(Input::Fenced { result, .. })) = next(&mut inbox).await
-            else {
+            let Some(Notice::Input(Input::Fenced { result, .. })) = next(&mut inbox).await else {
                 panic!("expected the result of the request");
             };
             assert_eq!(result == FenceResult::Off, proves, "{result:?}");

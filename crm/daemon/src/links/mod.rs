@@ -21,9 +21,10 @@ pub(crate) use side_protocol::SideProtocol;
 pub(crate) use size_probe::Probe;
 pub(crate) use socket::Link;
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crm_api::{LinkCounters, LinksReport};
 use crm_core::DroppedPackets;
+use crm_core::data::status::event::Event;
 use crm_core::model::Cluster;
 use crm_core::types::id::{Incarnation, LinkId, NodeId};
 use crm_core::types::time::Time;
@@ -35,7 +36,7 @@ use std::path::Path;
 /// The network side of this node.
 #[derive(Debug)]
 pub(crate) struct Links {
-    to_loop: LoopSender,
+    to_loop: EventSender<Event>,
     me: NodeId,
     endpoint: Endpoint,
     /// The cluster id is known.
@@ -76,7 +77,7 @@ impl Links {
     /// # Errors
     /// The node name cannot be encoded in a packet.
     pub(crate) fn new(
-        to_loop: LoopSender,
+        to_loop: EventSender<Event>,
         me: &NodeId,
         incarnation: Incarnation,
         keys: AuthKeys,

@@ -3,9 +3,10 @@
 //!
 //! The interfaces are read when a link changes its state, and once a second while one is faulty.
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crm_api::LinkCounters;
 use crm_collections::SortedMap;
+use crm_core::data::status::event::Event;
 use crm_core::data::status::event::{EventCode, EventData, LinkFault};
 use crm_linux::interfaces::{self, InterfaceAddress};
 use nix::net::if_::InterfaceFlags;
@@ -28,7 +29,7 @@ impl OwnFaults {
     }
 
     /// Checks these links soon.
-    pub(crate) fn check(&mut self, links: Vec<LinkCounters>, to_loop: &LoopSender) {
+    pub(crate) fn check(&mut self, links: Vec<LinkCounters>, to_loop: &EventSender<Event>) {
         let task = self.0.get_or_insert_with(|| {
             let (sender, receiver) = watch::channel(Vec::new());
             tokio::task::spawn_local(report_changes(receiver, to_loop.clone()));
@@ -38,7 +39,10 @@ impl OwnFaults {
     }
 }
 
-async fn report_changes(mut links: watch::Receiver<Vec<LinkCounters>>, to_loop: LoopSender) {
+async fn report_changes(
+    mut links: watch::Receiver<Vec<LinkCounters>>,
+    to_loop: EventSender<Event>,
+) {
     let mut known: SortedMap<u8, LinkFault> = SortedMap::new();
     loop {
         tokio::select! {

@@ -1,8 +1,8 @@
 //! The UDP socket of one link. If its address does not exist yet, binding is retried.
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crm_api::LinkCounters;
-use crm_core::data::status::event::EventData;
+use crm_core::data::status::event::{Event, EventData};
 use crm_core::types::time::{Span, Time};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
@@ -77,7 +77,11 @@ impl Link {
     }
 
     /// Binds all unbound links, and returns when to retry.
-    pub(crate) fn bind_all(links: &mut [Link], now: Time, to_loop: &LoopSender) -> Option<Time> {
+    pub(crate) fn bind_all(
+        links: &mut [Link],
+        now: Time,
+        to_loop: &EventSender<Event>,
+    ) -> Option<Time> {
         for (number, link) in links.iter_mut().enumerate() {
             if let Some(event) = link.bind(number) {
                 to_loop.event(event);

@@ -31,7 +31,7 @@ fn packet(to: &str, message: Message) -> Packet {
 }
 
 fn links(name: &str, address: &str, key: u8, contact: Option<SocketAddr>) -> Links {
-    let (to_loop, _) = LoopSender::channel();
+    let (to_loop, _) = EventSender::channel();
     let mut links =
         Links::new(to_loop, &NodeId::new(name), Incarnation(7), keys(key), contact).expect("links");
     let link = vec![address.parse().expect("address")];
@@ -104,7 +104,7 @@ fn i9_a_record_that_no_node_sealed_is_not_taken_from_the_witness() {
     let own = crm_wire::AuthKey::new(KeyId(255), &mut std::array::from_fn(|at| at as u8 ^ 99));
     let voter = AuthKeys::parse("witness.authkeys", &crm_wire::file_with(&own)).expect("keys");
     let both = keys(1).with_keys_for("witness", &voter).expect("keys");
-    let (to_loop, _) = LoopSender::channel();
+    let (to_loop, _) = EventSender::channel();
     let mut links =
         Links::new(to_loop, &NodeId::new("alpha"), Incarnation(7), both, None).expect("links");
     let (epoch, store) = (Epoch(9), crm_core::types::id::StoreId(9));
@@ -166,7 +166,7 @@ async fn a_flood_is_taken_in_bounded_batches_and_costs_nothing_but_counters() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn a_missing_address_is_reported_once_and_bound_later() {
-    let (to_loop, mut inbox) = LoopSender::channel();
+    let (to_loop, mut inbox) = EventSender::channel();
     let mut links =
         Links::new(to_loop, &NodeId::new("alpha"), Incarnation(7), keys(1), None).expect("links");
     // No machine has an address from the documentation range.

@@ -79,15 +79,16 @@ impl Line {
 }
 
 /// Starts the log thread and installs the panic hook. `CRM_LOG_FILTER` takes a filter such as
-/// `info,crm_agent=debug`.
+/// `info,crm_agent=debug`. The thread calls `raise_priority` before each line until that
+/// function returns true.
 ///
 /// # Errors
 /// The journal was requested but is unavailable, or the thread cannot be started.
-pub(crate) fn install(kind: Option<LogKind>) -> Result<(), String> {
+pub(crate) fn install(kind: Option<LogKind>, raise_priority: fn() -> bool) -> Result<(), String> {
     let sink = sink::Sink::open(kind)?;
     let filter = std::env::var("CRM_LOG_FILTER").ok().and_then(|text| text.parse().ok());
     let filter = filter.unwrap_or_else(|| Targets::new().with_default(Level::INFO));
-    let queue = Queue::start(move |line| {
+    let queue = Queue::start(raise_priority, move |line| {
         tail::keep(line);
         sink.write(line);
     })

@@ -19,7 +19,10 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn start(write: impl Fn(&Line) + Send + 'static) -> std::io::Result<Queue> {
+    pub(super) fn start(
+        raise_priority: fn() -> bool,
+        write: impl Fn(&Line) + Send + 'static,
+    ) -> std::io::Result<Queue> {
         let (lines, waiting) = sync_channel::<Box<Line>>(WAITING_MAX);
         let unwritten = Arc::new(AtomicUsize::new(0));
         let count = unwritten.clone();
@@ -28,10 +31,7 @@ impl Queue {
             let mut has_priority = false;
             for line in waiting {
                 // This thread starts before the daemon acquires real-time priority.
-                if !has_priority && crate::realtime::of_threads().is_some() {
-                    crate::realtime::set_thread_priority();
-                    has_priority = true;
-                }
+                has_priority = has_priority || raise_priority();
                 write(&line);
                 count.fetch_sub(1, Ordering::Release);
             }
@@ -76,7 +76,7 @@ mod tests {
     fn a_blocked_log_blocks_no_caller_and_reports_how_many_lines_it_lacks() {
         // Each write blocks until the test receives the line.
         let (sender, lines) = sync_channel(0);
-        let queue = Queue::start(move |line| drop(sender.send(line.event.text.clone())));
+        let queue = Queue::start(|| false, move |line| drop(sender.send(line.event.text.clone())));
         let queue = queue.expect("a thread");
         let push = |text: String| {
             queue.push(Line::of_event(crm_core::data::status::event::Event::plain(text)))

@@ -4,6 +4,7 @@
 use crate::links::SideProtocol;
 use crm_api::ReportChunk;
 use crm_core::data::config_change::CHANGES_MINOR;
+use crm_core::types::id::NodeId;
 use serde::{Deserialize, Serialize};
 
 /// What a node is asked for.
@@ -71,6 +72,15 @@ impl Message {
         let _ = serde_json::to_writer(&mut payload, self);
         payload
     }
+}
+
+/// An encoded [`Message`] for the event loop to send.
+#[derive(Debug)]
+pub(crate) enum Outgoing {
+    /// The answer to a request of this node.
+    Answer(NodeId, Vec<u8>),
+    /// A question to all nodes for the revisions that are missing here.
+    RevisionsWanted(Vec<u8>),
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! The thread that prepares this node's answers and hands them out in chunks. It exists only while questions arrive.
 
-use super::message::{Message, Part, Place};
+use super::message::{Message, Outgoing, Part, Place};
 use super::volume_step;
 use crate::agent_program::AgentProgram;
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::event_sender::EventSender;
 use crate::support_report::ReportSource;
 use crm_api::{PreviousConfig, ReportChunk};
 use crm_core::types::id::NodeId;
@@ -32,12 +32,16 @@ type Question = (NodeId, Place, Option<String>, Option<Arc<PreviousConfig>>);
 pub(crate) struct Worker {
     source: ReportSource,
     program: AgentProgram,
-    to_loop: LoopSender,
+    to_loop: EventSender<Outgoing>,
     questions: Option<SyncSender<Question>>,
 }
 
 impl Worker {
-    pub(crate) fn new(source: ReportSource, program: AgentProgram, to_loop: LoopSender) -> Worker {
+    pub(crate) fn new(
+        source: ReportSource,
+        program: AgentProgram,
+        to_loop: EventSender<Outgoing>,
+    ) -> Worker {
         Worker { source, program, to_loop, questions: None }
     }
 
@@ -61,7 +65,7 @@ fn answer(
     questions: &Receiver<Question>,
     source: &ReportSource,
     program: AgentProgram,
-    to_loop: &LoopSender,
+    to_loop: &EventSender<Outgoing>,
 ) {
     let mut parts: VecDeque<(Place, String)> = VecDeque::new();
     while let Ok((from, place, order, previous)) = questions.recv_timeout(IDLE) {
@@ -84,7 +88,7 @@ fn answer(
         let part = parts.iter().find(|(known, _)| *known == start);
         if let Some(chunk) = part.and_then(|(_, part)| chunk(part, place.offset)) {
             let payload = Message::Answer { place, chunk }.payload();
-            to_loop.send(LoopEvent::RequestMessage(from, payload));
+            to_loop.send(Outgoing::Answer(from, payload));
         }
     }
 }

@@ -3,7 +3,7 @@
 //! An update may replace this daemon, so the command is detached, and writes its exit code to a
 //! file. That file is locked for as long as the command runs.
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crate::executor::environment;
 use crm_core::Input;
 use crm_core::data::reboot::{RebootOrder, RebootStep};
@@ -29,7 +29,7 @@ pub(crate) struct RebootCommands {
 }
 
 impl RebootCommands {
-    pub(crate) async fn run(self, order: Box<RebootOrder>, to_loop: LoopSender) {
+    pub(crate) async fn run(self, order: Box<RebootOrder>, to_loop: EventSender<Input>) {
         let name = if order.step == RebootStep::Updating { "update" } else { "reboot" };
         let result = self.run_dir.join(format!("{name}-{}", order.since));
         let log = self.state_dir.join(format!("{name}.log"));
@@ -53,7 +53,7 @@ impl RebootCommands {
     }
 
     /// Reports an update that an earlier run or daemon instance has begun, and later its end.
-    pub(crate) fn watch_updates(&self, to_loop: LoopSender) {
+    pub(crate) fn watch_updates(&self, to_loop: EventSender<Input>) {
         let Some(result) = self.running_update() else { return };
         to_loop.input(Input::Updating(true));
         tokio::task::spawn_local(async move {

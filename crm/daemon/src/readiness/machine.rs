@@ -1,7 +1,8 @@
 //! The readiness checks that need no agent: directories, link addresses, the set-up and
 //! `same_files`.
 
-use crate::event_loop::loop_event::LoopEvent;
+use super::ReadinessChecked;
+use crate::event_sender::EventSender;
 use crate::executor::{CallContext, helper_program};
 use crate::links::parse_address;
 use crate::setup_checks::fence_wiring::{BMC_QUERY, has_bmc};
@@ -63,20 +64,21 @@ impl Machine {
         order: Box<ReadinessOrder>,
         context: Rc<CallContext>,
         bmc: Rc<BmcSettings>,
+        to_loop: EventSender<ReadinessChecked>,
     ) {
         let bmc = match order.subject {
             Subject::Node => bmc.read(&context).await,
             _ => String::new(),
         };
 
-        let (answer, unchecked) = (context.to_loop.clone(), order.clone());
+        let (answer, unchecked) = (to_loop.clone(), order.clone());
         let thread = std::thread::Builder::new().name("crmd-readiness".to_owned());
         let started = crate::realtime::spawn(thread, move || {
             let findings = Some(self.findings(&order, &bmc));
-            answer.send(LoopEvent::ReadinessChecked { order, findings });
+            answer.send(ReadinessChecked { order, findings });
         });
         if started.is_err() {
-            context.to_loop.send(LoopEvent::ReadinessChecked { order: unchecked, findings: None });
+            to_loop.send(ReadinessChecked { order: unchecked, findings: None });
         }
     }
 

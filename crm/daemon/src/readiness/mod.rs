@@ -7,3 +7,13 @@ pub(crate) mod machine;
 mod mounted_disk;
 mod named_paths;
 pub(crate) mod orders;
+
+use crm_core::data::readiness::{Findings, ReadinessOrder};
+
+/// A readiness check has ended.
+#[derive(Debug)]
+pub(crate) struct ReadinessChecked {
+    pub(crate) order: Box<ReadinessOrder>,
+    /// `None` if the check gave way to a start or a stop, or could not begin.
+    pub(crate) findings: Option<Findings>,
+}

@@ -5,7 +5,7 @@
 //! being promoted is never stale, because it is the newer primary.
 
 use crate::control::ClientRequest;
-use crate::event_loop::loop_event::LoopEvent;
+use crate::event_sender::EventSender;
 use crate::executor::{CallContext, call_agent};
 use crm_api::{Reply, Request};
 use crm_core::data::operation::{Action, Operation};
@@ -164,11 +164,11 @@ impl WatchedService {
 }
 
 /// Asks the coordinator, which alone knows all roles, whether this node and another both claim it.
-async fn is_disputed(context: &CallContext, service: &str) -> bool {
+async fn is_disputed(requests: &EventSender<ClientRequest>, service: &str) -> bool {
     let (answer, answered) = tokio::sync::oneshot::channel();
     let client_request =
         ClientRequest { request: Request::Status, who: "on_stale".to_owned(), answer };
-    context.to_loop.send(LoopEvent::ClientRequest(client_request));
+    requests.send(client_request);
     let Ok(Reply::Status(status)) = answered.await else { return false };
     let roles =
         status.services.iter().filter(|it| it.id.as_str() == service).flat_map(|it| &it.roles);
@@ -178,8 +178,12 @@ async fn is_disputed(context: &CallContext, service: &str) -> bool {
 }
 
 /// Runs the command unless this is the only primary. The executor reports it like any hook.
-pub(crate) async fn run(context: Rc<CallContext>, hook: Box<Operation>) {
-    if !is_disputed(&context, hook.group.as_str()).await {
+pub(crate) async fn run(
+    context: Rc<CallContext>,
+    hook: Box<Operation>,
+    requests: EventSender<ClientRequest>,
+) {
+    if !is_disputed(&requests, hook.group.as_str()).await {
         return;
     }
     context.to_loop.event(EventData::StalePrimary { service: hook.group.as_str().into() });

@@ -1,7 +1,7 @@
 //! Services whose agents are shell scripts.
 
 use super::Services;
-use crate::event_loop::loop_event::LoopEvent;
+use crate::event_sender::Notice;
 use crate::executor::testing::call_context;
 use crate::testing::script;
 use crm_collections::SortedMap;
@@ -80,7 +80,7 @@ fn reported_roles(dir: &Path, body: &str, service: Service, enough: usize) -> Ve
         let mut roles = Vec::new();
         while roles.len() < enough {
             let next = tokio::time::timeout(Duration::from_secs(60), inbox.recv()).await;
-            if let LoopEvent::Input(Input::RoleSeen { report, .. }) =
+            if let Notice::Input(Input::RoleSeen { report, .. }) =
                 next.expect("in time").expect("told")
             {
                 roles.push(report.role);

@@ -111,7 +111,7 @@ pub fn probe_contact(
         .build()
         .map_err(|error| format!("cannot create the event loop: {error}"))?;
     runtime.block_on(async {
-        let (to_loop, _inbox) = crate::event_loop::loop_event::LoopSender::channel();
+        let (to_loop, _inbox) = crate::event_sender::EventSender::channel();
         let mut links = Links::new(to_loop, me, incarnation, keys, contacts.iter().copied())?;
         let begun = clock::now();
         links.bind_unconfigured(begun, &Unconfigured { link: Vec::new(), port });

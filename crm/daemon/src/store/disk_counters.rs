@@ -4,7 +4,7 @@
 //! overwritten in place every second. No line crosses a sector, so after a power cut each line is
 //! either the old or the new one.
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crm_core::Input;
 use crm_core::data::rollback::DiskCounters;
 use crm_core::types::id::{NodeId, StoreId};
@@ -26,7 +26,11 @@ pub(crate) struct CounterWriter(SyncSender<DiskCounters>);
 impl CounterWriter {
     /// # Errors
     /// The thread cannot be started.
-    pub(crate) fn start(state: &Path, store: StoreId, to_loop: LoopSender) -> io::Result<Self> {
+    pub(crate) fn start(
+        state: &Path,
+        store: StoreId,
+        to_loop: EventSender<Input>,
+    ) -> io::Result<Self> {
         let (sender, receiver) = sync_channel::<DiskCounters>(1);
         let state = state.to_owned();
         let work = move || {

@@ -1,7 +1,7 @@
 //! The thread that writes the store, so that the event loop never waits for the disk.
 
 use super::{Disk, Spare, StateFile};
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crm_core::Input;
 use crm_core::data::record::Stored;
 use crm_core::types::id::WriteId;
@@ -39,7 +39,7 @@ impl StoreWriter {
     /// The thread cannot be started.
     pub(crate) fn start<D, L>(
         store: StateFile<D>,
-        to_loop: LoopSender,
+        to_loop: EventSender<Input>,
         lock: L,
     ) -> io::Result<StoreWriter>
     where
@@ -57,7 +57,7 @@ impl StoreWriter {
     pub(crate) fn start_after<D, L>(
         prepare: impl FnOnce() -> Result<(), String> + Send + 'static,
         store: StateFile<D>,
-        to_loop: LoopSender,
+        to_loop: EventSender<Input>,
         lock: L,
     ) -> io::Result<StoreWriter>
     where
@@ -116,7 +116,11 @@ impl Drop for StoreWriter {
     }
 }
 
-fn work<D: Disk>(store: &StateFile<D>, slot: &(Mutex<Slot>, Condvar), to_loop: &LoopSender) {
+fn work<D: Disk>(
+    store: &StateFile<D>,
+    slot: &(Mutex<Slot>, Condvar),
+    to_loop: &EventSender<Input>,
+) {
     let (slot, condvar) = slot;
     let mut spare = Spare::default();
     loop {
@@ -144,7 +148,6 @@ fn work<D: Disk>(store: &StateFile<D>, slot: &(Mutex<Slot>, Condvar), to_loop: &
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event_loop::loop_event::LoopEvent;
     use crm_core::types::id::StoreId;
     use crm_test_support::TempDir;
 
@@ -152,14 +155,14 @@ mod tests {
     fn as1_the_newest_write_is_on_the_disk_when_it_is_answered() {
         let dir = TempDir::new();
         let store = StateFile::new(dir.path());
-        let (to_loop, mut inbox) = LoopSender::channel();
+        let (to_loop, mut inbox) = EventSender::channel();
         let writer = StoreWriter::start(store.clone(), to_loop, ()).expect("thread");
         for number in 1..=100 {
             let stored = Stored { writes: number, ..Stored::new(StoreId(1)) };
             writer.write(WriteId(number), Box::new(stored));
         }
         loop {
-            let Some(LoopEvent::Input(Input::Written { write })) = inbox.blocking_recv() else {
+            let Some(Input::Written { write }) = inbox.blocking_recv() else {
                 panic!("expected an answer");
             };
             let on_disk = store.load().expect("good").expect("there");
@@ -174,14 +177,14 @@ mod tests {
     fn r39_no_write_is_answered_unless_the_preparation_has_succeeded() {
         let dir = TempDir::new();
         let store = StateFile::new(dir.path());
-        let (to_loop, mut inbox) = LoopSender::channel();
+        let (to_loop, mut inbox) = EventSender::channel();
         let prepare = || Err("not synced".to_owned());
         let writer = StoreWriter::start_after(prepare, store.clone(), to_loop, ()).expect("thread");
         writer.write(WriteId(1), Box::new(Stored::new(StoreId(1))));
         drop(writer);
 
         let answer = inbox.blocking_recv();
-        assert!(matches!(answer, Some(LoopEvent::Input(Input::WriteFailed { .. }))), "{answer:?}");
+        assert!(matches!(answer, Some(Input::WriteFailed { .. })), "{answer:?}");
         assert_eq!(store.load(), Ok(None));
     }
 
@@ -189,10 +192,10 @@ mod tests {
     fn as1_after_a_failed_write_nothing_is_answered_any_more() {
         let dir = TempDir::new();
         let store = StateFile::new(&dir.path().join("missing"));
-        let (to_loop, mut inbox) = LoopSender::channel();
+        let (to_loop, mut inbox) = EventSender::channel();
         let writer = StoreWriter::start(store, to_loop, ()).expect("thread");
         writer.write(WriteId(1), Box::new(Stored::new(StoreId(1))));
-        let Some(LoopEvent::Input(Input::WriteFailed { reason })) = inbox.blocking_recv() else {
+        let Some(Input::WriteFailed { reason }) = inbox.blocking_recv() else {
             panic!("expected the failure");
         };
         assert!(reason.contains("missing"), "{reason}");
@@ -206,7 +209,7 @@ mod tests {
     fn as1_a_daemon_ends_without_a_write_that_hangs_and_its_store_stays_locked_till_that_is_over() {
         let dir = TempDir::new();
         let store = StateFile::new(dir.path());
-        let (to_loop, mut inbox) = LoopSender::channel();
+        let (to_loop, mut inbox) = EventSender::channel();
         let hold = || crate::store::state_lock::hold(&dir.path().join("lock"), "the write", "");
         let writer =
             StoreWriter::start(store.clone(), to_loop, hold().expect("free")).expect("thread");

@@ -3,8 +3,8 @@
 //! One socket is open as long as there is such a watch. If the kernel drops messages (ENOBUFS),
 //! every watched resource is checked.
 
-use super::{Owner, changed};
-use crate::event_loop::loop_event::LoopSender;
+use super::{Owner, WatchFired, changed};
+use crate::event_sender::EventSender;
 use crm_collections::{SortedMap, SortedSet};
 use futures_util::StreamExt;
 use rtnetlink::packet_core::NetlinkPayload;
@@ -25,7 +25,7 @@ const RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct NetworkWatches {
-    to_loop: LoopSender,
+    to_loop: EventSender<WatchFired>,
     watched: Rc<RefCell<WatchedNetwork>>,
     /// Runs only while something is watched, so an idle daemon holds no socket.
     listening: Option<AbortHandle>,
@@ -43,7 +43,7 @@ struct WatchedNetwork {
 }
 
 impl NetworkWatches {
-    pub(super) fn new(to_loop: LoopSender) -> NetworkWatches {
+    pub(super) fn new(to_loop: EventSender<WatchFired>) -> NetworkWatches {
         NetworkWatches { to_loop, watched: Rc::default(), listening: None }
     }
 
@@ -116,7 +116,7 @@ where
 }
 
 /// Receives events until the socket fails.
-async fn receive(to_loop: &LoopSender, watched: &RefCell<WatchedNetwork>) {
+async fn receive(to_loop: &EventSender<WatchFired>, watched: &RefCell<WatchedNetwork>) {
     let groups = [MulticastGroup::Link, MulticastGroup::Ipv4Ifaddr, MulticastGroup::Ipv6Ifaddr];
     let Ok((connection, _handle, mut messages)) = new_multicast_connection(&groups) else { return };
     // Removals may have been missed.
@@ -143,7 +143,7 @@ async fn receive(to_loop: &LoopSender, watched: &RefCell<WatchedNetwork>) {
 }
 
 impl WatchedNetwork {
-    fn receive(&mut self, to_loop: &LoopSender, message: &RouteNetlinkMessage) {
+    fn receive(&mut self, to_loop: &EventSender<WatchFired>, message: &RouteNetlinkMessage) {
         match message {
             RouteNetlinkMessage::DelAddress(message) => {
                 for address in addresses(message) {
@@ -161,7 +161,7 @@ impl WatchedNetwork {
         }
     }
 
-    fn address(&self, to_loop: &LoopSender, address: IpAddr, what: &str) {
+    fn address(&self, to_loop: &EventSender<WatchFired>, address: IpAddr, what: &str) {
         for owner in self.addresses.get(&address).into_iter().flatten() {
             changed(to_loop, owner, format!("address {address} {what}"));
         }
@@ -169,7 +169,12 @@ impl WatchedNetwork {
 
     /// A new address of the machine may restore a watched address's network, or rank behind it.
     /// The watched address itself may be a second copy.
-    fn arrival(&mut self, to_loop: &LoopSender, address: IpAddr, header: &AddressHeader) {
+    fn arrival(
+        &mut self,
+        to_loop: &EventSender<WatchFired>,
+        address: IpAddr,
+        header: &AddressHeader,
+    ) {
         if self.addresses.contains_key(&address) {
             if address.is_ipv4() && !header.flags.contains(AddressHeaderFlags::Secondary) {
                 self.address(to_loop, address, "became the primary address of its network");
@@ -186,7 +191,7 @@ impl WatchedNetwork {
         }
     }
 
-    fn link(&mut self, to_loop: &LoopSender, link: &LinkMessage, up: bool) {
+    fn link(&mut self, to_loop: &EventSender<WatchFired>, link: &LinkMessage, up: bool) {
         let name = link.attributes.iter().find_map(|attribute| match attribute {
             LinkAttribute::IfName(name) => Some(name),
             _ => None,
@@ -202,7 +207,7 @@ impl WatchedNetwork {
         }
     }
 
-    fn notify_all(&self, to_loop: &LoopSender, why: &str) {
+    fn notify_all(&self, to_loop: &EventSender<WatchFired>, why: &str) {
         let owners: SortedSet<&Owner> =
             self.addresses.values().chain(self.carriers.values()).flatten().collect();
         owners.into_iter().for_each(|owner| changed(to_loop, owner, why.to_owned()));
@@ -228,7 +233,6 @@ fn addresses(message: &AddressMessage) -> impl Iterator<Item = IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event_loop::loop_event::LoopEvent;
     use crate::testing::until;
     use crm_core::types::id::{GroupId, ResourceId};
     use crm_test_support::skip;
@@ -261,7 +265,7 @@ mod tests {
             };
             until("the link is up", is_up).await;
 
-            let (to_loop, mut inbox) = LoopSender::channel();
+            let (to_loop, mut inbox) = EventSender::channel();
             let mut network = NetworkWatches::new(to_loop);
             let owner = |name: &str| (GroupId::new("g"), ResourceId::new(name));
             let address: IpAddr = [192, 0, 2, 1].into();
@@ -274,7 +278,7 @@ mod tests {
             assert!(inbox.try_recv().is_err(), "nothing happened yet");
             let mut next = async || {
                 let seen = tokio::time::timeout(Duration::from_secs(5), inbox.recv()).await;
-                let Ok(Some(LoopEvent::Changed { resource, what, .. })) = seen else {
+                let Ok(Some(WatchFired { resource, what, .. })) = seen else {
                     panic!("no event: {seen:?}")
                 };
                 (resource.to_string(), what)
@@ -302,7 +306,7 @@ mod tests {
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("runtime");
         let tasks = |watched: &Rc<_>| Rc::strong_count(watched) - 1;
         tokio::task::LocalSet::new().block_on(&runtime, async {
-            let (to_loop, _inbox) = LoopSender::channel();
+            let (to_loop, _inbox) = EventSender::channel();
             let owner = (GroupId::new("g"), ResourceId::new("r"));
             let mut watches = NetworkWatches::new(to_loop);
             let address: IpAddr = [192, 0, 2, 1].into();

@@ -3,8 +3,8 @@
 //! It runs while something is watched. If it exits or its output is inconsistent, it is restarted,
 //! and its initial dump reveals what has changed meanwhile.
 
-use super::{Owner, changed};
-use crate::event_loop::loop_event::LoopSender;
+use super::{Owner, WatchFired, changed};
+use crate::event_sender::EventSender;
 use crm_collections::{SortedMap, SortedSet};
 use crm_drbd::tracker::{Change, Tracker, What};
 use crm_linux::spawn::{Child, Spawn};
@@ -32,7 +32,7 @@ const LINE_MAX: usize = 16 * 1024;
 
 #[derive(Debug)]
 pub(super) struct DrbdWatches {
-    to_loop: LoopSender,
+    to_loop: EventSender<WatchFired>,
     watched: Rc<RefCell<WatchedResources>>,
     listening: Option<AbortHandle>,
     program: Option<PathBuf>,
@@ -42,7 +42,7 @@ pub(super) struct DrbdWatches {
 type WatchedResources = SortedMap<String, SortedSet<Owner>>;
 
 impl DrbdWatches {
-    pub(super) fn new(to_loop: LoopSender) -> DrbdWatches {
+    pub(super) fn new(to_loop: EventSender<WatchFired>) -> DrbdWatches {
         DrbdWatches { to_loop, watched: Rc::default(), listening: None, program: None }
     }
 
@@ -86,7 +86,7 @@ impl Drop for EventsProcess {
 }
 
 async fn follow(
-    to_loop: &LoopSender,
+    to_loop: &EventSender<WatchFired>,
     watched: &RefCell<WatchedResources>,
     program: Option<PathBuf>,
 ) {
@@ -115,7 +115,7 @@ fn find() -> Option<PathBuf> {
 
 /// Follows the tool until it exits or its output is inconsistent.
 async fn listen(
-    to_loop: &LoopSender,
+    to_loop: &EventSender<WatchFired>,
     watched: &RefCell<WatchedResources>,
     tracker: &mut Tracker,
     program: &std::path::Path,
@@ -166,7 +166,11 @@ fn blocking(pipe: &OwnedFd) -> io::Result<()> {
 }
 
 /// Triggers one check per changed resource. Progress counters trigger none.
-fn notify_owners(to_loop: &LoopSender, watched: &WatchedResources, changes: &[Change]) {
+fn notify_owners(
+    to_loop: &EventSender<WatchFired>,
+    watched: &WatchedResources,
+    changes: &[Change],
+) {
     let mut notified = SortedSet::new();
     for change in changes.iter().filter(|change| change.what != What::Progress) {
         if notified.insert(&change.resource) {
@@ -180,7 +184,6 @@ fn notify_owners(to_loop: &LoopSender, watched: &WatchedResources, changes: &[Ch
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event_loop::loop_event::LoopEvent;
     use crate::testing::script;
     use crm_core::types::id::{GroupId, ResourceId};
     use crm_test_support::TempDir;
@@ -223,10 +226,10 @@ mod tests {
         (GroupId::new("g"), ResourceId::new("r"))
     }
 
-    async fn next(inbox: &mut tokio::sync::mpsc::UnboundedReceiver<LoopEvent>) -> String {
+    async fn next(inbox: &mut tokio::sync::mpsc::UnboundedReceiver<WatchFired>) -> String {
         let seen = tokio::time::timeout(Duration::from_secs(10), inbox.recv()).await;
         match seen {
-            Ok(Some(LoopEvent::Changed { what, .. })) => what,
+            Ok(Some(WatchFired { what, .. })) => what,
             other => panic!("no event: {other:?}"),
         }
     }
@@ -237,7 +240,7 @@ mod tests {
         let local = tokio::task::LocalSet::new();
         local
             .run_until(async {
-                let (to_loop, mut inbox) = LoopSender::channel();
+                let (to_loop, mut inbox) = EventSender::channel();
                 let mut drbd = DrbdWatches::new(to_loop);
                 drbd.program = Some(fixture.0.join(TOOL));
                 drbd.add(&owner(), "r0");
@@ -269,7 +272,7 @@ mod tests {
         let local = tokio::task::LocalSet::new();
         local
             .run_until(async {
-                let (to_loop, mut inbox) = LoopSender::channel();
+                let (to_loop, mut inbox) = EventSender::channel();
                 let mut drbd = DrbdWatches::new(to_loop);
                 drbd.program = Some(fixture.0.join(TOOL));
                 drbd.add(&owner(), "r0");

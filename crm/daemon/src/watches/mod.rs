@@ -10,7 +10,7 @@ mod process;
 pub(crate) mod resync_check;
 mod units;
 
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::event_sender::EventSender;
 use addresses::NetworkWatches;
 use crm_collections::SortedMap;
 use crm_core::types::id::{GroupId, ResourceId};
@@ -61,10 +61,18 @@ impl Watch {
 /// The resource to which a watch belongs.
 pub(crate) type Owner = (GroupId, ResourceId);
 
+/// A watch of this resource has fired, so the core should check the resource.
+#[derive(Debug)]
+pub(crate) struct WatchFired {
+    pub(crate) group: GroupId,
+    pub(crate) resource: ResourceId,
+    pub(crate) what: String,
+}
+
 /// The active watches of all resources.
 #[derive(Debug)]
 pub(crate) struct Watches {
-    to_loop: LoopSender,
+    to_loop: EventSender<WatchFired>,
     by_owner: SortedMap<Owner, Vec<Watch>>,
     processes: SortedMap<(Owner, i32), process::ProcessWatch>,
     network: NetworkWatches,
@@ -74,7 +82,7 @@ pub(crate) struct Watches {
 }
 
 impl Watches {
-    pub(crate) fn new(to_loop: LoopSender) -> Watches {
+    pub(crate) fn new(to_loop: EventSender<WatchFired>) -> Watches {
         Watches {
             network: NetworkWatches::new(to_loop.clone()),
             mounts: MountWatches::new(to_loop.clone()),
@@ -145,8 +153,8 @@ impl Watches {
 }
 
 /// Asks the core to check the resource.
-fn changed(to_loop: &LoopSender, owner: &Owner, what: String) {
-    to_loop.send(LoopEvent::Changed { group: owner.0.clone(), resource: owner.1.clone(), what });
+fn changed(to_loop: &EventSender<WatchFired>, owner: &Owner, what: String) {
+    to_loop.send(WatchFired { group: owner.0.clone(), resource: owner.1.clone(), what });
 }
 
 #[cfg(test)]
@@ -183,7 +191,7 @@ mod tests {
         let local = tokio::task::LocalSet::new();
         local
             .run_until(async {
-                let (to_loop, mut inbox) = LoopSender::channel();
+                let (to_loop, mut inbox) = EventSender::channel();
                 let mut watches = Watches::new(to_loop);
                 let mut child =
                     std::process::Command::new("sleep").arg("60").spawn().expect("spawn");
@@ -199,9 +207,7 @@ mod tests {
                 child.kill().expect("kill");
                 let seen = tokio::time::timeout(Duration::from_secs(5), inbox.recv()).await;
                 child.wait().expect("reap");
-                let Ok(Some(LoopEvent::Changed { what, .. })) = seen else {
-                    panic!("no event: {seen:?}")
-                };
+                let Ok(Some(WatchFired { what, .. })) = seen else { panic!("no event: {seen:?}") };
                 assert!(what.contains(&pid.to_string()), "{what}");
             })
             .await;
@@ -212,7 +218,7 @@ mod tests {
         let local = tokio::task::LocalSet::new();
         local
             .run_until(async {
-                let (to_loop, mut inbox) = LoopSender::channel();
+                let (to_loop, mut inbox) = EventSender::channel();
                 let mut watches = Watches::new(to_loop);
                 let mut first =
                     std::process::Command::new("sleep").arg("60").spawn().expect("spawn");
@@ -228,9 +234,7 @@ mod tests {
                 second.kill().expect("kill");
                 second.wait().expect("reap");
                 let seen = tokio::time::timeout(Duration::from_secs(5), inbox.recv()).await;
-                let Ok(Some(LoopEvent::Changed { what, .. })) = seen else {
-                    panic!("no event: {seen:?}")
-                };
+                let Ok(Some(WatchFired { what, .. })) = seen else { panic!("no event: {seen:?}") };
                 assert!(what.contains(&pids[1].to_string()), "{what}");
                 assert!(inbox.try_recv().is_err(), "the first one was forgotten");
             })

@@ -1,8 +1,8 @@
 //! `watch mount PATH`, by polling `/proc/self/mountinfo` for the priority event that the kernel
 //! raises at every change of the mount table. Only changes at a watched path are reported.
 
-use super::{Owner, changed};
-use crate::event_loop::loop_event::LoopSender;
+use super::{Owner, WatchFired, changed};
+use crate::event_sender::EventSender;
 use crm_collections::{SortedMap, SortedSet};
 use crm_linux::mountinfo::{Mount, Table};
 use crm_linux::procfs::nonblocking::read_bytes;
@@ -21,7 +21,7 @@ const RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct MountWatches {
-    to_loop: LoopSender,
+    to_loop: EventSender<WatchFired>,
     watched: Rc<RefCell<WatchedPaths>>,
     /// Runs only while something is watched, so an idle daemon holds no file open.
     listening: Option<AbortHandle>,
@@ -31,7 +31,7 @@ pub(super) struct MountWatches {
 type WatchedPaths = SortedMap<String, (SortedSet<Owner>, Vec<Mount>)>;
 
 impl MountWatches {
-    pub(super) fn new(to_loop: LoopSender) -> MountWatches {
+    pub(super) fn new(to_loop: EventSender<WatchFired>) -> MountWatches {
         MountWatches { to_loop, watched: Rc::default(), listening: None }
     }
 
@@ -69,7 +69,10 @@ impl MountWatches {
     }
 }
 
-async fn listen(to_loop: &LoopSender, watched: &RefCell<WatchedPaths>) -> io::Result<()> {
+async fn listen(
+    to_loop: &EventSender<WatchFired>,
+    watched: &RefCell<WatchedPaths>,
+) -> io::Result<()> {
     let table = crm_linux::syscall::register(File::open(Table::OWN)?, Interest::PRIORITY)?;
     loop {
         // Read before waiting, to catch changes from before the file was opened.
@@ -84,7 +87,7 @@ async fn listen(to_loop: &LoopSender, watched: &RefCell<WatchedPaths>) -> io::Re
     }
 }
 
-fn compare(to_loop: &LoopSender, watched: &mut WatchedPaths, table: &Table) {
+fn compare(to_loop: &EventSender<WatchFired>, watched: &mut WatchedPaths, table: &Table) {
     for (path, (owners, before)) in watched {
         let now = mounted(table, path);
         if now != *before {
@@ -106,7 +109,6 @@ fn mounted(table: &Table, path: &str) -> Vec<Mount> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event_loop::loop_event::LoopEvent;
     use crate::testing::until;
     use crm_core::types::id::{GroupId, ResourceId};
 
@@ -129,7 +131,7 @@ mod tests {
 
     #[test]
     fn only_a_change_at_the_watched_path_is_reported() {
-        let (to_loop, mut inbox) = LoopSender::channel();
+        let (to_loop, mut inbox) = EventSender::channel();
         let owner = (GroupId::new("g"), ResourceId::new("r"));
         let before = mounted(&table(TABLE), "/data1");
         let mut watched = WatchedPaths::new();
@@ -143,9 +145,9 @@ mod tests {
         // The kernel remounts a filesystem read-only when its disk fails.
         let read_only = TABLE.replace("drbd0 rw", "drbd0 ro");
         compare(&to_loop, &mut watched, &table(&read_only));
-        assert!(matches!(inbox.try_recv(), Ok(LoopEvent::Changed { .. })));
+        assert!(matches!(inbox.try_recv(), Ok(WatchFired { .. })));
         compare(&to_loop, &mut watched, &table(""));
-        let Ok(LoopEvent::Changed { what, .. }) = inbox.try_recv() else { panic!("no event") };
+        let Ok(WatchFired { what, .. }) = inbox.try_recv() else { panic!("no event") };
         assert!(what.contains("not mounted"), "{what}");
         compare(&to_loop, &mut watched, &table(""));
         assert!(inbox.try_recv().is_err(), "told once");
@@ -157,7 +159,7 @@ mod tests {
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("runtime");
         let tasks = |watched: &Rc<_>| Rc::strong_count(watched) - 1;
         tokio::task::LocalSet::new().block_on(&runtime, async {
-            let (to_loop, _inbox) = LoopSender::channel();
+            let (to_loop, _inbox) = EventSender::channel();
             let owner = (GroupId::new("g"), ResourceId::new("r"));
             let mut watches = MountWatches::new(to_loop);
             for _ in 0..3 {

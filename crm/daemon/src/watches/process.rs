@@ -1,7 +1,7 @@
 //! `watch process PID`, through a pidfd.
 
-use super::{Owner, changed};
-use crate::event_loop::loop_event::LoopSender;
+use super::{Owner, WatchFired, changed};
+use crate::event_sender::EventSender;
 use tokio::io::Interest;
 use tokio::task::AbortHandle;
 
@@ -12,7 +12,7 @@ pub(super) struct ProcessWatch {
     pub(super) works: bool,
 }
 
-pub(super) fn watch(to_loop: LoopSender, owner: Owner, pid: i32) -> ProcessWatch {
+pub(super) fn watch(to_loop: EventSender<WatchFired>, owner: Owner, pid: i32) -> ProcessWatch {
     // Open it now, not when the task first runs: the pid may have been reused by then.
     let pidfd = crm_linux::pidfd::open(pid)
         .and_then(|fd| crm_linux::syscall::register(fd, Interest::READABLE));

@@ -2,8 +2,8 @@
 //!
 //! It is open while something is watched. After a reconnect every watched unit is checked.
 
-use super::{Owner, changed};
-use crate::event_loop::loop_event::LoopSender;
+use super::{Owner, WatchFired, changed};
+use crate::event_sender::EventSender;
 use crm_agents::agents::systemd::dbus_message::{self, Message};
 use crm_agents::agents::systemd::{
     GREETING_MAX, SOCKETS, full_name, greeting, object_path, opening,
@@ -26,7 +26,7 @@ const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct UnitWatches {
-    to_loop: LoopSender,
+    to_loop: EventSender<WatchFired>,
     watched: Rc<RefCell<WatchedUnits>>,
     listening: Option<AbortHandle>,
     sockets: Vec<(PathBuf, bool)>,
@@ -37,7 +37,7 @@ pub(super) struct UnitWatches {
 type WatchedUnits = SortedMap<String, (String, SortedSet<Owner>)>;
 
 impl UnitWatches {
-    pub(super) fn new(to_loop: LoopSender) -> UnitWatches {
+    pub(super) fn new(to_loop: EventSender<WatchFired>) -> UnitWatches {
         let sockets = SOCKETS.map(|(path, is_bus)| (PathBuf::from(path), is_bus)).to_vec();
         UnitWatches {
             to_loop,
@@ -81,7 +81,7 @@ impl UnitWatches {
 }
 
 async fn follow(
-    to_loop: &LoopSender,
+    to_loop: &EventSender<WatchFired>,
     watched: &RefCell<WatchedUnits>,
     sockets: &[(PathBuf, bool)],
     timeout: Duration,
@@ -110,7 +110,7 @@ async fn follow(
     }
 }
 
-fn notify_unit(to_loop: &LoopSender, watched: &RefCell<WatchedUnits>, path: &str) {
+fn notify_unit(to_loop: &EventSender<WatchFired>, watched: &RefCell<WatchedUnits>, path: &str) {
     if let Some((unit, owners)) = watched.borrow().get(path) {
         for owner in owners {
             changed(to_loop, owner, format!("systemd says that {unit} changed"));
@@ -118,7 +118,7 @@ fn notify_unit(to_loop: &LoopSender, watched: &RefCell<WatchedUnits>, path: &str
     }
 }
 
-fn notify_all(to_loop: &LoopSender, watched: &RefCell<WatchedUnits>) {
+fn notify_all(to_loop: &EventSender<WatchFired>, watched: &RefCell<WatchedUnits>) {
     for (unit, owners) in watched.borrow().values() {
         for owner in owners {
             changed(to_loop, owner, format!("systemd answers again; {unit} may have changed"));
@@ -191,7 +191,6 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event_loop::loop_event::LoopEvent;
     use crm_core::types::id::{GroupId, ResourceId};
     use crm_test_support::TempDir;
     use tokio::net::UnixListener;
@@ -223,7 +222,7 @@ mod tests {
     /// A watch on the unit `nginx`, and the socket on which systemd would listen.
     struct Fixture {
         units: UnitWatches,
-        inbox: UnboundedReceiver<LoopEvent>,
+        inbox: UnboundedReceiver<WatchFired>,
         listener: UnixListener,
         owner: Owner,
         _dir: TempDir,
@@ -233,7 +232,7 @@ mod tests {
         let dir = TempDir::new();
         let socket = dir.path().join("private");
         let listener = UnixListener::bind(&socket).expect("bind");
-        let (to_loop, inbox) = LoopSender::channel();
+        let (to_loop, inbox) = EventSender::channel();
         let mut units = UnitWatches::new(to_loop);
         (units.sockets, units.timeout) = (vec![(socket, false)], timeout);
         let owner = (GroupId::new("g"), ResourceId::new("r"));
@@ -259,9 +258,7 @@ mod tests {
                 };
                 flood.await;
                 stand_in(&fixture.listener, &["nginx"]).await;
-                let Some(LoopEvent::Changed { what, .. }) = fixture.inbox.recv().await else {
-                    panic!()
-                };
+                let Some(WatchFired { what, .. }) = fixture.inbox.recv().await else { panic!() };
                 assert_eq!(what, "systemd says that nginx.service changed");
                 drop(silent);
             }))
@@ -279,7 +276,7 @@ mod tests {
                     let seen =
                         tokio::time::timeout(Duration::from_secs(5), fixture.inbox.recv()).await;
                     match seen {
-                        Ok(Some(LoopEvent::Changed { what, .. })) => what,
+                        Ok(Some(WatchFired { what, .. })) => what,
                         other => panic!("no event: {other:?}"),
                     }
                 };

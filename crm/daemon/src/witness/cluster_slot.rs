@@ -3,7 +3,6 @@
 
 use super::network::Network;
 use super::voter::{Voter, VoterConfig, VoterFiles, VoterOutput, state_file};
-use crate::event_loop::loop_event::LoopEvent;
 use crm_api::Hinted;
 use crm_api::WitnessCluster;
 use crm_core::data::status::event::{Event, EventCode, EventData, Severity};
@@ -47,7 +46,7 @@ enum SlotState {
 
 /// A message from one of the slot's threads.
 pub(super) enum SlotMessage {
-    LoopEvent(LoopEvent),
+    StoreWriter(Input),
     VoterFiles(Box<Result<VoterFiles, String>>),
 }
 
@@ -174,7 +173,7 @@ impl ClusterSlot {
     pub(super) fn poll_inbox(&mut self, context: &mut Context<'_>) -> Poll<Option<SlotMessage>> {
         match &mut self.state {
             SlotState::Voter(voter) => {
-                voter.poll_inbox(context).map(|loop_event| loop_event.map(SlotMessage::LoopEvent))
+                voter.poll_inbox(context).map(|input| input.map(SlotMessage::StoreWriter))
             }
             SlotState::Reading { files, .. } => Pin::new(files).poll(context).map(|read| {
                 let broken =
@@ -191,24 +190,18 @@ impl ClusterSlot {
         message: SlotMessage,
         network: &mut Network,
     ) -> Vec<Event> {
-        let loop_event = match message {
-            SlotMessage::LoopEvent(loop_event) => loop_event,
+        let input = match message {
+            SlotMessage::StoreWriter(input) => input,
             SlotMessage::VoterFiles(files) => return self.start(now, *files, network),
         };
-        match loop_event {
-            LoopEvent::Input(input) => {
-                let mut events = Vec::new();
-                // Only a successful write shows that the problem is over.
-                if matches!(input, Input::Written { .. }) && self.problem.take().is_some() {
-                    events.push(self.of_cluster(EventData::WitnessRecovered));
-                }
-                events.extend(self.input(now, input, network));
-                events
-            }
-            LoopEvent::Event(event) => vec![self.of_cluster(event)],
-            // Only the store writer sends to a voter.
-            _ => Vec::new(),
+
+        let mut events = Vec::new();
+        // Only a successful write shows that the problem is over.
+        if matches!(input, Input::Written { .. }) && self.problem.take().is_some() {
+            events.push(self.of_cluster(EventData::WitnessRecovered));
         }
+        events.extend(self.input(now, input, network));
+        events
     }
 
     pub(super) fn keys_changed(
@@ -312,7 +305,7 @@ mod tests {
         let state = dir.path().join("state");
         let place =
             VoterConfig { cluster: "shop".to_owned(), authkeys, state: state.clone(), port: 0 };
-        let (to_loop, _inbox) = crate::event_loop::loop_event::LoopSender::channel();
+        let (to_loop, _inbox) = crate::event_sender::EventSender::channel();
         let now = Time(1_000_000);
         let network = Network::new(now, to_loop, &["127.0.0.1".parse().expect("address")], 0);
         Fixture { dir, state, slot: ClusterSlot::new(now, place), network, now }

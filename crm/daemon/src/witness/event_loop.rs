@@ -5,7 +5,7 @@ use super::keys::KeysChanged;
 use super::network::Network;
 use crate::control::ClientRequest;
 use crate::event_log::EventLog;
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::event_sender::EventSender;
 use crate::system::clock;
 use crate::system::systemd_notify::{self, ServiceWatchdog};
 use crate::system::timer::Timer;
@@ -31,10 +31,29 @@ pub(super) struct Witness {
     pub(super) started: Time,
 }
 
+/// A message from the witness's sockets to its event loop.
+#[derive(Debug)]
+pub(super) enum WitnessEvent {
+    Event(Event),
+    ClientRequest(ClientRequest),
+}
+
+impl From<Event> for WitnessEvent {
+    fn from(event: Event) -> WitnessEvent {
+        WitnessEvent::Event(event)
+    }
+}
+
+impl From<ClientRequest> for WitnessEvent {
+    fn from(request: ClientRequest) -> WitnessEvent {
+        WitnessEvent::ClientRequest(request)
+    }
+}
+
 /// The loop's inputs other than the network.
 pub(super) struct Inboxes {
-    pub(super) to_loop: LoopSender,
-    pub(super) inbox: UnboundedReceiver<LoopEvent>,
+    pub(super) to_loop: EventSender<WitnessEvent>,
+    pub(super) inbox: UnboundedReceiver<WitnessEvent>,
     pub(super) keys: UnboundedReceiver<KeysChanged>,
 }
 
@@ -126,11 +145,12 @@ impl Witness {
     }
 
     /// Returns true if an operator asks the witness to exit.
-    fn handle_event(&mut self, loop_event: LoopEvent) -> bool {
+    fn handle_event(&mut self, loop_event: WitnessEvent) -> bool {
         match loop_event {
-            LoopEvent::Event(event) => self.record(vec![event]),
-            LoopEvent::ClientRequest(client_request) => return self.handle_request(client_request),
-            _ => {}
+            WitnessEvent::Event(event) => self.record(vec![event]),
+            WitnessEvent::ClientRequest(client_request) => {
+                return self.handle_request(client_request);
+            }
         }
         false
     }

@@ -1,9 +1,10 @@
 //! The sockets that all clusters of a witness share. Each datagram carries its cluster id in clear
 //! text, and only that cluster's keys open it.
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crate::links::Link;
 use crm_api::LinkCounters;
+use crm_core::data::status::event::Event;
 use crm_core::types::time::Time;
 use crm_wire::{ClusterId, named_cluster};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -16,7 +17,7 @@ pub(super) struct Received {
 
 #[derive(Debug)]
 pub(super) struct Network {
-    to_loop: LoopSender,
+    to_loop: EventSender<Event>,
     sockets: Vec<Link>,
     next_retry: Option<Time>,
     /// Counts datagrams that are not crm packets or name a cluster that is not served here.
@@ -25,7 +26,12 @@ pub(super) struct Network {
 
 impl Network {
     /// Listens on these addresses, or on all addresses if none are given.
-    pub(super) fn new(now: Time, to_loop: LoopSender, listen: &[IpAddr], port: u16) -> Network {
+    pub(super) fn new(
+        now: Time,
+        to_loop: EventSender<Event>,
+        listen: &[IpAddr],
+        port: u16,
+    ) -> Network {
         let every = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
         let addresses = if listen.is_empty() { every.as_slice() } else { listen };
         let sockets =

@@ -1,14 +1,14 @@
 //! Starts the witness: reads its configuration, takes its lock and enters the event loop.
 
 use super::cluster_slot::ClusterSlot;
-use super::event_loop::{Inboxes, Witness};
+use super::event_loop::{Inboxes, Witness, WitnessEvent};
 use super::keys;
 use super::network::Network;
 use super::options::WitnessOptions;
 use super::voter::VoterConfig;
 use crate::control::{ControlSocket, ControlState};
 use crate::event_log::EventLog;
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crate::history::History;
 use crate::log;
 use crate::masking::Masking;
@@ -32,7 +32,7 @@ use std::rc::Rc;
 /// Why it could not start or had to exit. A problem with one cluster's files is not fatal: it is
 /// reported, and the other clusters are served.
 pub fn serve(options: &WitnessOptions) -> Result<(), String> {
-    log::install(options.log)?;
+    log::install(options.log, crate::realtime::raise_early_thread)?;
     crm_linux::syscall::keep_memory_private();
     let config = read(options)?;
     make_directory(&options.state)?;
@@ -86,11 +86,11 @@ fn lock(state: &Path) -> Result<Flock<File>, String> {
 
 async fn run(options: &WitnessOptions, config: &WitnessConfig) -> Result<(), String> {
     let now = clock::now();
-    let (to_loop, inbox) = LoopSender::channel();
+    let (to_loop, inbox) = EventSender::<WitnessEvent>::channel();
     let events = Rc::new(RefCell::new(EventLog::new()));
     let history = History::new(&options.state);
     // A witness runs no agents and is given no values to mask.
-    let shared = ControlState::new(to_loop.clone(), events.clone(), history, Masking::default());
+    let shared = ControlState::new(to_loop.narrow(), events.clone(), history, Masking::default());
     let control = ControlSocket::serve(&options.socket(), shared.clone())?;
     let places: Vec<VoterConfig> = config
         .clusters
@@ -108,7 +108,7 @@ async fn run(options: &WitnessOptions, config: &WitnessConfig) -> Result<(), Str
     events.borrow_mut().record(EventData::WitnessStarted { clusters: places.len() }.into());
     let mut witness = Witness {
         slots: places.into_iter().map(|place| ClusterSlot::new(now, place)).collect(),
-        network: Network::new(now, to_loop.clone(), &config.listen, config.port),
+        network: Network::new(now, to_loop.narrow(), &config.listen, config.port),
         events,
         run: incarnation,
         started: now,

@@ -2,7 +2,7 @@
 //! the cluster state; a witness's core never asks for anything else (R4).
 
 use super::network::Network;
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::event_sender::EventSender;
 use crate::keys;
 use crate::links::{Addresses, Keyring, Origin, Probe};
 use crate::store::state_lock;
@@ -46,7 +46,7 @@ pub(super) struct Voter {
     /// The origin of a packet that the core rejected and is now answering.
     answers: Option<Origin>,
     /// Replies of the store writer. Each instance has its own channel, so none gets stale ones.
-    inbox: UnboundedReceiver<LoopEvent>,
+    inbox: UnboundedReceiver<Input>,
     port: u16,
     not_understood: u64,
     /// For each node, its last full-size probe.
@@ -134,7 +134,7 @@ impl Voter {
         let keyring = Keyring::new(&keys);
         let endpoint = Endpoint::new(keys, cluster, WITNESS, incarnation.0)
             .map_err(|error| error.to_string())?;
-        let (to_loop, inbox) = LoopSender::channel();
+        let (to_loop, inbox) = EventSender::channel();
         let lock_id = state_lock::id(&lock);
         let writer = StoreWriter::start(store, to_loop, lock)
             .map_err(|error| format!("cannot start a thread: {error}"))?;
@@ -202,7 +202,7 @@ impl Voter {
     pub(super) fn poll_inbox(
         &mut self,
         context: &mut std::task::Context<'_>,
-    ) -> std::task::Poll<Option<LoopEvent>> {
+    ) -> std::task::Poll<Option<Input>> {
         self.inbox.poll_recv(context)
     }
 

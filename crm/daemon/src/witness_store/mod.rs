@@ -7,7 +7,7 @@ mod client;
 
 pub use check::check_witness_store;
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::EventSender;
 use crate::realtime;
 use client::Client;
 use crm_core::Input;
@@ -25,14 +25,14 @@ const RESEAL_DELAY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(crate) struct WitnessStoreRequests {
-    to_loop: LoopSender,
+    to_loop: EventSender<Input>,
     cluster: ClusterId,
     /// Each running request holds a reference.
     client: Option<Arc<Client>>,
 }
 
 impl WitnessStoreRequests {
-    pub(crate) fn new(to_loop: LoopSender) -> WitnessStoreRequests {
+    pub(crate) fn new(to_loop: EventSender<Input>) -> WitnessStoreRequests {
         WitnessStoreRequests { to_loop, cluster: ClusterId::ANY, client: None }
     }
 

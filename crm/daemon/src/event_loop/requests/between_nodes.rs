@@ -28,10 +28,10 @@ pub(crate) struct NodeRequests {
 }
 
 impl NodeRequests {
-    pub(crate) fn new(options: &crate::options::Options, to_loop: LoopSender) -> NodeRequests {
+    pub(crate) fn new(options: &crate::options::Options, to_loop: &LoopSender) -> NodeRequests {
         let (config_dir, state) = (options.config_dir.clone(), options.state.clone());
         let source = ReportSource { socket: options.socket(), config_dir, state };
-        let worker = Worker::new(source, options.agent_program, to_loop);
+        let worker = Worker::new(source, options.agent_program, to_loop.narrow());
         NodeRequests {
             waiting: SortedMap::new(),
             sent: 0,

@@ -299,7 +299,7 @@ impl Daemon {
 
         let request = self.requests.add(answer, COMMAND_TIMEOUT, Awaited::Outcome);
         let input = Input::Operator { request, command };
-        if self.read_ahead.defers(&input, &self.parts.to_loop) {
+        if self.read_ahead.defers(&input) {
             return Ok(Flow::Continue);
         }
         self.input(input)
@@ -308,7 +308,7 @@ impl Daemon {
     /// Hands a preview or a precheck to the core. Only the node that is asked parses the text.
     pub(super) fn ask(&mut self, question: Input) -> Result<Flow, String> {
         let is_own = matches!(&question, Input::PrecheckWanted { node, .. } if *node == self.id);
-        if is_own && self.read_ahead.defers(&question, &self.parts.to_loop) {
+        if is_own && self.read_ahead.defers(&question) {
             return Ok(Flow::Continue);
         }
         self.input(question)

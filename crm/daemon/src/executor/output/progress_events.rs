@@ -2,7 +2,7 @@
 //! slow call, and that a resource is degraded.
 
 use super::redact::Redactor;
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::{EventSender, Notice};
 use crate::executor::CallContext;
 use crm_collections::SortedMap;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
@@ -22,7 +22,7 @@ pub(crate) type Progress = Rc<Cell<Option<String>>>;
 /// Reports the progress of one call until it is dropped.
 pub(in crate::executor) struct Reporter {
     task: tokio::task::JoinHandle<()>,
-    to_loop: LoopSender,
+    to_loop: EventSender<Notice>,
     /// Set once a line was reported: the event that removes it from the status again.
     closing: Rc<Cell<Option<EventData>>>,
 }
@@ -79,7 +79,7 @@ impl Degraded {
     /// Raises an event if this result changes whether or why the resource is degraded.
     pub(in crate::executor) fn note(
         &self,
-        to_loop: &LoopSender,
+        to_loop: &EventSender<Notice>,
         operation: &Operation,
         result: &OpResult,
     ) {

@@ -9,7 +9,7 @@ mod driver;
 
 pub use driver::unfit;
 
-use crate::event_loop::loop_event::LoopSender;
+use crate::event_sender::{EventSender, Notice};
 use crm_core::data::readiness::ReadinessInput;
 use crm_core::data::status::event::EventData;
 use crm_core::types::time::Span;
@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 /// This node's watchdog, if the configuration names one.
 #[derive(Debug)]
 pub(crate) struct Watchdog {
-    to_loop: LoopSender,
+    to_loop: EventSender<Notice>,
     device: Option<PathBuf>,
     /// A device that an earlier daemon left armed. It is fed or disarmed before any other, even if
     /// the configuration no longer names it.
@@ -34,7 +34,7 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    pub(crate) fn new(to_loop: LoopSender, marker: PathBuf) -> Watchdog {
+    pub(crate) fn new(to_loop: EventSender<Notice>, marker: PathBuf) -> Watchdog {
         let left = left_armed_device(&marker);
         Watchdog { to_loop, device: None, left, open: None, marker, failure_reported: false }
     }
@@ -176,14 +176,13 @@ fn refusal(device: &File, margin: Span) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event_loop::loop_event::LoopEvent;
     use crm_test_support::TempDir;
 
     #[test]
     fn h16_configuring_a_watchdog_does_not_touch_it() {
         let dir = TempDir::new();
         let device = dir.path().join("watchdog");
-        let (to_loop, mut inbox) = LoopSender::channel();
+        let (to_loop, mut inbox) = EventSender::channel();
         let mut watchdog = Watchdog::new(to_loop, dir.path().join("armed"));
         watchdog.configure(device.to_str());
         watchdog.apply(WatchdogDuty::Disarm);
@@ -201,7 +200,7 @@ mod tests {
                 std::fs::write(file, "").expect("write");
             }
             std::fs::write(&marker, format!("{}\n", old.display())).expect("write");
-            let (to_loop, mut inbox) = LoopSender::channel();
+            let (to_loop, mut inbox) = EventSender::channel();
             let mut watchdog = Watchdog::new(to_loop, marker.clone());
             watchdog.configure(configured);
             // An ordinary file rejects the timeout, and the error names the device that was tried.
@@ -218,7 +217,7 @@ mod tests {
             assert!(!marker.exists());
             assert!(matches!(
                 inbox.try_recv(),
-                Ok(LoopEvent::Input(Input::WatchdogArmed { armed: false }))
+                Ok(Notice::Input(Input::WatchdogArmed { armed: false }))
             ));
         }
     }
@@ -229,7 +228,7 @@ mod tests {
         // An ordinary file accepts writes but no timeout, and would never reset anything.
         let device = dir.path().join("watchdog");
         std::fs::write(&device, "").expect("write");
-        let (to_loop, mut inbox) = LoopSender::channel();
+        let (to_loop, mut inbox) = EventSender::channel();
         let mut watchdog = Watchdog::new(to_loop, dir.path().join("armed"));
         watchdog.configure(device.to_str());
         for _ in 0..100 {
@@ -243,9 +242,9 @@ mod tests {
             matches!(
                 told.as_slice(),
                 [
-                    LoopEvent::Input(Input::WatchdogArmed { armed: false }),
-                    LoopEvent::Input(Input::Readiness(ReadinessInput::Watchdog(Some(_)))),
-                    LoopEvent::Event(_)
+                    Notice::Input(Input::WatchdogArmed { armed: false }),
+                    Notice::Input(Input::Readiness(ReadinessInput::Watchdog(Some(_)))),
+                    Notice::Event(_)
                 ]
             ),
             "{told:?}"

@@ -2,23 +2,15 @@
 
 use super::{CHECK_TIMEOUT, LAST_WITHOUT_CHECK, Successor, timeout_message};
 use crate::agent_program::THIS_PROGRAM;
-use crate::event_loop::loop_event::LoopEvent;
 use crate::executor::{CallContext, ExitReason, Launch, TOKEN};
 use crm_agents::is_executable;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 use std::sync::OnceLock;
 
 /// Exit code of a program that does not know an option.
 const USAGE: i32 = 2;
 
-/// Reports the result as [`LoopEvent::SuccessorChecked`].
-pub(crate) async fn check(context: Rc<CallContext>) {
-    let result = ask(&context).await;
-    context.to_loop.send(LoopEvent::SuccessorChecked(result));
-}
-
-async fn ask(context: &CallContext) -> Result<Successor, String> {
+pub(crate) async fn check(context: &CallContext) -> Result<Successor, String> {
     if let Some(problem) = context.unkillable.blocks_next_daemon() {
         return Err(problem);
     }

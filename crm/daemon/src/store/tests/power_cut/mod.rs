@@ -10,7 +10,7 @@ mod init_cluster;
 mod replay;
 mod sent_messages;
 
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::event_sender::EventSender;
 use crate::store::{Spare, StoreWriter};
 use crm_core::Input;
 use crm_core::data::record::{Failures, GrantState, Record, RoleGrant, Stored};
@@ -232,11 +232,10 @@ fn as1_whichever_operation_fails_the_writer_says_so_once_and_nothing_after() {
         for fault in [Fault::Full, Fault::Fails, Fault::FailsDone] {
             let disk = replay::boot(&stored, None);
             disk.fail(number, fault);
-            let (to_loop, mut inbox) = LoopSender::channel();
+            let (to_loop, mut inbox) = EventSender::channel();
             let writer = StoreWriter::start(replay::store(&disk), to_loop, ()).expect("thread");
             writer.write(WriteId(1), Box::new(stored.clone()));
-            let Some(LoopEvent::Input(Input::WriteFailed { reason })) = inbox.blocking_recv()
-            else {
+            let Some(Input::WriteFailed { reason }) = inbox.blocking_recv() else {
                 panic!("operation {number} failed, and nobody was told")
             };
             assert!(reason.contains("/var/lib/crm/state cannot be written"), "{reason}");
