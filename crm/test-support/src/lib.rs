@@ -2,6 +2,7 @@
 
 pub mod drbd_stand_in;
 mod expected_texts;
+pub mod layers;
 mod running;
 mod temp_dir;
 
