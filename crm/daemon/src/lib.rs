@@ -71,7 +71,7 @@ pub use options::{LogKind, Options};
 pub use startup::join_contact::{ContactProbe, probe_contact, resolve_contact};
 pub use startup::node_name::OwnName;
 pub use startup::reload::{ReloadCheck, check_for_older_daemon};
-pub use store::init_cluster::{create_cluster, create_cluster_with, save_contact};
+pub use store::init_cluster::{create_cluster_with, save_contact};
 pub use store::replace_file;
 pub use support_report::{ReportFiles, ReportRedactor, ReportSource};
 pub use witness::{WitnessOptions, check_files as check_witness_files, serve as serve_witness};

@@ -1,6 +1,6 @@
 //! Creates the store of a new cluster (`crm init`) and saves the contact address (`crm join`).
 
-use super::config_text::{read_limited, remember_applied_on};
+use super::config_text::remember_applied_on;
 use super::directories::make_directory;
 use super::{Disk, Spare, StateFile, SystemDisk, make_directories, replace_file};
 use crate::system::random;
@@ -9,21 +9,12 @@ use crm_core::types::id::{NodeId, StoreId};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Creates the first node's store from `cluster.yaml` in `config_dir`, with this node as the only
-/// voter (H22).
+/// Creates the first node's store, with this node as the only voter (H22). `text` is the content of
+/// `cluster.yaml` in `config_dir`, and may carry its agents' meta-data. With `maintenance`, no
+/// daemon starts or stops anything until an operator ends the maintenance.
 ///
 /// # Errors
 /// A store already exists, or the configuration is invalid or does not name this node.
-pub fn create_cluster(config_dir: &Path, state: &Path, node: &NodeId) -> Result<(), String> {
-    let text = read_limited(&config_dir.join("cluster.yaml"))?;
-    create_cluster_with(config_dir, state, node, &text, None)
-}
-
-/// [`create_cluster`] with the content of `cluster.yaml` given, which may carry its agents' meta-data.
-/// With `maintenance`, no daemon starts or stops anything until an operator ends it.
-///
-/// # Errors
-/// As for [`create_cluster`].
 pub fn create_cluster_with(
     config_dir: &Path,
     state: &Path,

@@ -15,8 +15,7 @@ fn running(status: &Status) -> bool {
 fn with_groups(machine: Machine, groups: &str) -> Machine {
     let config = machine.config(groups);
     fs::write(machine.dir("etc/cluster.yaml"), config).expect("configuration");
-    crm_daemon::create_cluster(&machine.dir("etc"), &machine.dir("state"), &"alpha".into())
-        .expect("founded");
+    machine.create_cluster();
     machine
 }
 

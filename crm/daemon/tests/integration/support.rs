@@ -32,12 +32,7 @@ impl Machine {
     pub(crate) fn founded(groups: &str) -> Machine {
         let machine = Machine::bare("alpha");
         machine.write_config(groups);
-        crm_daemon::create_cluster(
-            &machine.dir("etc"),
-            &machine.dir("state"),
-            &NodeId::new("alpha"),
-        )
-        .expect("founded");
+        machine.create_cluster();
         machine
     }
 
@@ -52,10 +47,17 @@ impl Machine {
             beta.address()
         );
         fs::write(alpha.dir("etc/cluster.yaml"), config).expect("configuration");
-        crm_daemon::create_cluster(&alpha.dir("etc"), &alpha.dir("state"), &NodeId::new("alpha"))
-            .expect("founded");
+        alpha.create_cluster();
         crm_daemon::save_contact(&beta.dir("state"), &alpha.address()).expect("noted");
         (alpha, beta)
+    }
+
+    /// Founds a cluster from this machine's `cluster.yaml`, as node alpha.
+    pub(crate) fn create_cluster(&self) {
+        let text = fs::read_to_string(self.dir("etc/cluster.yaml")).expect("configuration");
+        let (config_dir, state) = (self.dir("etc"), self.dir("state"));
+        crm_daemon::create_cluster_with(&config_dir, &state, &NodeId::new("alpha"), &text, None)
+            .expect("founded");
     }
 
     /// Directories and keys only.
