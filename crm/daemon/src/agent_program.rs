@@ -1,7 +1,7 @@
 //! Finds the program that contains the built-in agents.
 //!
-//! A running daemon keeps using the agents that it started with, even after an upgrade has replaced or removed their
-//! file. So it holds the file open, and executes it through `/proc/self`.
+//! A running daemon keeps using the agents that it started with, even after an upgrade has replaced
+//! or removed their file. So it holds the file open, and executes it through `/proc/self`.
 
 use crm_linux::child::is_executable;
 use nix::fcntl::{FcntlArg, fcntl};

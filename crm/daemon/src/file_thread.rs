@@ -117,7 +117,8 @@ impl FileThread {
                     to_nodes: to_loop.narrow(),
                     to_loop,
                 };
-                // Only now, because the writer has read the previous daemon's last sign of life.
+                // Start renewing only now, after the writer has read the previous daemon's last
+                // sign of life.
                 if let Err(error) = keep_renewing(history) {
                     thread.warn_if_unwritten(Err(format!("no sign of life is kept: {error}")));
                 }

@@ -1,9 +1,10 @@
 //! `crmd`: the I/O shell around the pure core. It turns packets, timers and agent results into
 //! inputs for the core and carries out the core's outputs. It holds no cluster policy.
 //!
-//! Read in this order: [`Options`], `startup` (the checks before the first packet), `event_loop`
-//! (one thread that never blocks), `event_loop::outputs` (what each output does) and
-//! `event_loop::process_thread` (runs agents and fencing devices).
+//! Read in this order: [`Options`], `startup` (the checks before the first packet),
+//! `event_loop::start` (connects the subsystems), `event_loop` (one thread that never blocks),
+//! `event_loop::outputs` (what each output does) and `event_loop::process_thread` (runs agents and
+//! fencing devices).
 
 // No input may cause a panic.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]

@@ -1,4 +1,5 @@
-//! Collects one node's files for `crm report`. Secrets are removed here, before anything leaves the node.
+//! Collects one node's files for `crm report`. Secrets are removed here, before anything leaves the
+//! node.
 
 use crate::masking;
 use crate::store::config_text::{read_limited, stored_config};
@@ -76,7 +77,8 @@ impl ReportSource {
         }
     }
 
-    /// The configuration in force, the file and its predecessor without their secrets, and the means to remove those elsewhere.
+    /// Returns three configurations without secrets: the one in force, the file and the file's
+    /// predecessor. Also returns the means to remove those secrets from other texts.
     #[must_use]
     pub fn configurations(&self) -> (ReportFiles, ReportRedactor) {
         let on_disk = |name| (name, read_limited(&self.config_dir.join(name)).ok());
@@ -97,7 +99,8 @@ impl ReportSource {
         (files, ReportRedactor(Redactor::new(secrets)))
     }
 
-    /// The configuration of the cluster that this node belongs to, from its daemon or else from its state file.
+    /// The configuration of the cluster that this node belongs to, from its daemon or else from its
+    /// state file.
     ///
     /// # Errors
     /// The state file cannot be read.

@@ -1,4 +1,5 @@
-//! The one child process that sends the requests of all HTTP checks, so that the daemon contains no HTTP or TLS code.
+//! The one child process that sends the requests of all HTTP checks, so that the daemon contains no
+//! HTTP or TLS code.
 //!
 //! If the child dies or hangs, the results are unknown, and the next probe starts a new one.
 
@@ -92,7 +93,8 @@ fn spawn(program: &Path) -> io::Result<(Child, UnixStream)> {
     let spawn = Spawn {
         program: CString::new(program.as_os_str().as_bytes())?,
         arguments: vec![CString::new(AGENT_NAME)?, CString::new(SUBCOMMAND)?],
-        // A child without any environment could not be told from the processes of an agent call.
+        // Without any environment, the child could not be distinguished from an agent call's
+        // processes.
         environment: vec![c"LC_ALL=C".to_owned()],
         input: theirs.try_clone()?.into(),
         output: OpenOptions::new().write(true).open("/dev/null")?.into(),

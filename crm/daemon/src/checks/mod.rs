@@ -1,6 +1,7 @@
 //! Repeats the health checks that the core has ordered, and reports each change of a verdict.
 //!
-//! Each check is a task on the thread that runs agents. A check whose verdict stays the same never wakes the event loop.
+//! Each check is a task on the thread that runs agents. A check whose verdict stays the same never
+//! wakes the event loop.
 
 mod http_child;
 mod network;
@@ -31,7 +32,7 @@ const STARTING_PAUSE: Duration = Duration::from_millis(20);
 pub(crate) struct Checks {
     context: Rc<CallContext>,
     running: SortedMap<CheckRun, TaskHandle>,
-    /// The HTTP checks own it, so it ends with the last of them.
+    /// The HTTP checks own the child process, so the child ends with the last check.
     http: Weak<HttpChild>,
     /// The addresses that a planned move holds back.
     drained: Rc<RefCell<Vec<IpAddr>>>,
@@ -102,8 +103,8 @@ impl Checks {
     }
 }
 
-/// Tries a check that is not in force yet. A failure is confirmed by a second probe. `None` if it
-/// was cancelled.
+/// Tries a check that is not in force yet. A second probe confirms a failure. Returns `None` after
+/// a cancellation.
 pub(crate) async fn try_once(
     context: &CallContext,
     subject: CheckSubject,
@@ -131,8 +132,8 @@ pub(crate) async fn try_once(
     }
 }
 
-/// R43: a drain is no fault of any node. A command may use a name for the address, so its timeout
-/// is excused too.
+/// A drain is no fault of any node (R43). A command may use a name for the address, so the timeout
+/// of a command is excused too.
 fn is_due_to_drain(order: &CheckOrder, result: &Health, drained: &[IpAddr]) -> bool {
     let probe = &order.check.probe;
     let Health::Failing(failure) = result else { return false };
@@ -150,7 +151,7 @@ struct Task<'a> {
 }
 
 impl Task<'_> {
-    /// Repeats a probe that has to clean up when it is stopped. It returns `None` then.
+    /// Repeats a probe that has to clean up after a stop. A stopped probe returns `None`.
     async fn repeat(
         mut self,
         mut probe: impl AsyncFnMut(&mut oneshot::Receiver<()>) -> Option<Health>,

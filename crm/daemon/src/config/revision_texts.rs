@@ -21,17 +21,17 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 const ANSWER_EVERY: Duration = Duration::from_millis(200);
 
 pub(crate) enum TextJob {
-    /// These are listed now, and this one is in force.
+    /// The revisions that the record lists now, and the text in force.
     Keep(SortedSet<Digest>, Arc<str>),
     Read(Digest, oneshot::Sender<Reply>),
-    /// That node lacks these.
+    /// A node asks for the revisions that it lacks.
     Send(NodeId, Vec<String>),
     Received(String),
 }
 
 pub(crate) struct RevisionTexts {
     directory: PathBuf,
-    /// By the names of their files.
+    /// The listed revisions, by the names of their files.
     listed: SortedSet<String>,
     missing: SortedSet<String>,
     next_question: Instant,

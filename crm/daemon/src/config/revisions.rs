@@ -18,7 +18,7 @@ const FILE: &str = "revisions";
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Revisions {
-    /// The store whose records these are. The versions of another cluster's records mean nothing.
+    /// The store to which the records belong. Versions from another cluster cannot be compared.
     store: StoreId,
     /// The last applied record, and the digest and the text of its configuration with meta-data.
     stamp: Stamp,
@@ -73,7 +73,7 @@ impl Revisions {
         true
     }
 
-    /// The job for the texts of the history, if the applied record has changed it.
+    /// Returns a job for the stored texts, if the applied record has changed the history.
     pub(crate) fn note_history(&mut self, record: &Record) -> Option<TextJob> {
         let listed = (record.config.digest, record.revisions.last().map(|it| it.number));
         (std::mem::replace(&mut self.listed, listed) != listed).then(|| {

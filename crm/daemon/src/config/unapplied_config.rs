@@ -14,7 +14,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// The mode of every new copy of the configuration. Any value may be a secret that crm does not recognise.
+/// The mode of every new copy of the configuration. Any value may be a secret that crm does not
+/// recognise.
 pub const CONFIG_MODE: u32 = 0o600;
 
 /// Holds the digest of the text that the daemon last wrote to the file.
@@ -36,7 +37,7 @@ pub(crate) struct ConfigFile {
     has_failed: bool,
 }
 
-/// What the core is told about the file.
+/// The state of the file, as it is reported to the core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileState {
     /// `None` if the file is unreadable.

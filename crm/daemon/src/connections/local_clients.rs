@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 
-/// Aborts the client's end of those `connections` that have it here, but not the server's end.
+/// Aborts the client's socket of each connection whose client is on this machine, and whose server
+/// is not.
 pub(super) fn abort(address: IpAddr, connections: &[Connection]) -> io::Result<()> {
     if address.is_ipv4() || connections.is_empty() {
         return Ok(());

@@ -1,7 +1,8 @@
 //! Resets the TCP connections of an address that moves, so that no client waits for a reply that
 //! will never come. It applies to every resource that claims an address, whatever its agent.
 //!
-//! 1. Before a stop, the owner aborts the address's sockets, and the kernel sends each client a reset.
+//! 1. Before a stop, the owner aborts the address's sockets, and the kernel sends each client
+//!    a reset.
 //! 2. After the stop it sends the other nodes a list of those connections, and of any that were
 //!    opened meanwhile, and aborts all sockets that are left. With `reset_connections: always` it
 //!    keeps the others informed all the time.

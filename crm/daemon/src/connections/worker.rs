@@ -1,6 +1,7 @@
 //! The thread that aborts sockets, exchanges lists of connections and sends tickle ACKs.
 //!
-//! It works in small steps with pauses, so that neither the event loop nor the network gets a burst.
+//! It works in small steps with pauses, so that neither the event loop nor the network gets a
+//! burst.
 
 use super::known::KnownConnections;
 use super::late_clients::LateClients;
@@ -335,7 +336,7 @@ impl Worker {
         }
     }
 
-    /// Tells the other nodes of new connections, ahead of all listings.
+    /// Reports new connections to the other nodes, ahead of all listings.
     fn report_arrivals(&mut self) {
         let now = Instant::now();
         if now < self.next_report {

@@ -1,4 +1,5 @@
-//! Masks a reply for its reader. Only messages are changed: clients decide on the names, states and codes beside them.
+//! Masks a reply for its reader. Only messages are changed: clients decide on the names, states and
+//! codes beside them.
 
 use crate::masking::{Masking, json};
 use crm_api::{ApiError, Reply, ReplyLine, encode};
@@ -6,19 +7,22 @@ use crm_config::Redactor;
 use crm_core::data::compat;
 use crm_core::data::status::event::EventData;
 
-/// Fields that hold a message, even if it is a single word. In other fields, a message is recognised by its spaces.
+/// Fields that hold a message, even if it is a single word. In other fields, a message is
+/// recognised by its spaces.
 const MESSAGES: [&str; 10] = [
     "detail", "error", "frozen", "in_use", "message", "output", "problem", "reason", "text",
     "unfit",
 ];
-/// Fields that clients compare or send back, although they have spaces. None has unmasked output of a program.
+/// Fields that clients compare or send back, although they have spaces. None has unmasked output of
+/// a program.
 const IDENTIFIERS: [&str; 6] = ["alert", "id", "keys", "recipient", "subject", "what"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reader {
     /// Root or an operator, who sees all of a message except known secrets.
     Administrator,
-    /// An administrator's program that passes messages on: the status page, the alert service or the report.
+    /// An administrator's program that passes messages on: the status page, the alert service or
+    /// the report.
     Relay,
     /// A user who may not change the configuration.
     Restricted,
@@ -39,7 +43,8 @@ impl Reader {
             }
             // A report is masked by the node that collects it.
             Reply::Config(_) | Reply::ReportChunk(_) => false,
-            // Earlier releases send only sentences. Their meaning must be read before they are masked.
+            // Earlier releases send only sentences. Their meaning must be read before they are
+            // masked.
             Reply::Status(status) => {
                 compat::status::upgrade(status);
                 true
@@ -75,7 +80,8 @@ fn is_attribute(keys: &[&str]) -> bool {
 fn is_message(keys: &[&str], value: &str) -> bool {
     match keys {
         _ if is_attribute(keys) => true,
-        // A command names a ban by its text.
+        // The text of a stale mark stays unmasked, because a command identifies the mark by that
+        // text.
         [] | [.., "bans", _] => false,
         [.., "unverified", _] => true,
         [.., key] => MESSAGES.contains(key) || (value.contains(' ') && !IDENTIFIERS.contains(key)),

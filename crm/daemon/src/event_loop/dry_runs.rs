@@ -49,7 +49,8 @@ impl DryRuns {
         let started = crate::realtime::spawn(thread, move || {
             let (_turn, begun) = (lock.lock(), Instant::now());
             answer_later(copy.dry_run(scenario));
-            // This thread has real-time priority, so a series of previews must leave time to others.
+            // This thread has real-time priority, so a series of previews must leave time to
+            // others.
             std::thread::sleep(begun.elapsed());
         });
         match started {

@@ -377,7 +377,8 @@ impl Daemon {
         Ok(Flow::Continue)
     }
 
-    /// Sends the final events of an exiting daemon, such as who stopped it, and its last connections.
+    /// Sends the final events of an exiting daemon, such as who stopped it, and its last
+    /// connections.
     async fn send_last_history(&mut self, mut inbox: UnboundedReceiver<LoopEvent>) {
         let flushed =
             async { tokio::join!(self.parts.files.flushed(), self.parts.connections.flushed()) };

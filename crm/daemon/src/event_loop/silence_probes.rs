@@ -1,7 +1,9 @@
-//! Finds out more about a silent node, for the operator: whether its machine answers ping, and whether its packets reach this
-//! machine and are dropped here. The core decides nothing on it.
+//! Finds out more about a silent node, for the operator: whether the machine answers ping, and
+//! whether its packets reach this machine and are dropped here. The core decides nothing on these
+//! findings.
 //!
-//! A node is probed in rounds, from its first late heartbeat until it is reachable again or fenced.
+//! A node is probed in rounds, from the first late heartbeat until the node is reachable again or
+//! fenced.
 
 use super::loop_event::{LoopEvent, LoopSender};
 use crate::links::parse_address;
@@ -71,7 +73,8 @@ pub(crate) struct Round {
 }
 
 impl SilenceProbes {
-    /// A node that is new here counts as silent after the dead time, unless a packet of it comes first.
+    /// A node that is new here counts as silent after the dead time, unless a packet of it comes
+    /// first.
     pub(crate) fn configure(&mut self, me: &NodeId, cluster: &Cluster, to_loop: &LoopSender) {
         let duration = |span: Span| Duration::from_micros(span.as_micros());
         let address = |text: &str| parse_address(text, cluster.timing.port).ok();

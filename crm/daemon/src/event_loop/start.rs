@@ -39,7 +39,7 @@ const BLOCKING_THREADS_MAX: usize = 4;
 /// Why the daemon could not start or had to exit, with a hint where one helps.
 pub(crate) fn start(options: &Options) -> Result<Option<Shutdown>, String> {
     reload::successor::program();
-    // It outlasts a restart under another name, so that no secret is unmasked in between.
+    // The masks outlast a restart under another name, so that no secret is unmasked in between.
     let masking = Masking::default();
     loop {
         match run_once(options, &masking)? {
@@ -53,7 +53,7 @@ pub(crate) fn start(options: &Options) -> Result<Option<Shutdown>, String> {
 /// How one daemon instance ended.
 enum RunEnd {
     Shutdown(Option<Shutdown>),
-    /// It joined a cluster that spells this machine's name differently.
+    /// The daemon has joined a cluster that spells this machine's name differently.
     Renamed,
 }
 
@@ -66,7 +66,7 @@ fn run_once(options: &Options, masking: &Masking) -> Result<RunEnd, String> {
         .enable_all()
         .thread_stack_size(BLOCKING_STACK_BYTES)
         .max_blocking_threads(BLOCKING_THREADS_MAX)
-        // They are needed during faults only.
+        // The blocking threads are needed during faults only.
         .thread_keep_alive(std::time::Duration::from_secs(1))
         .on_thread_start(realtime::set_thread_priority)
         .build()
@@ -229,7 +229,8 @@ async fn run(
         daemon.parts.writer.abandon();
     }
     systemd_notify::stopping("ending");
-    // This tells clients that still wait for an answer that the daemon is exiting.
+    // Dropping the requests shows the clients that still wait for an answer that the daemon is
+    // exiting.
     drop(daemon.requests);
     daemon.parts.shared.answered().await;
     daemon.parts.processes.end().await;

@@ -7,7 +7,8 @@ use crm_core::model::{AgentClass, AgentRef, Resource};
 use std::path::Path;
 use tokio::sync::oneshot;
 
-/// They end the processes that use the mount, but know nothing of the kernel's NFS server.
+/// Makes the kernel's NFS server release a mount before an external agent stops the resource.
+/// External agents end the processes that use the mount, but know nothing of that server.
 pub(super) async fn before_stop(context: &CallContext, operation: &Operation) {
     if operation.action == Action::Stop
         && let Some(operation) = as_built_in(operation)

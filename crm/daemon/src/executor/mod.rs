@@ -191,7 +191,8 @@ pub(crate) async fn call_agent(
     }
     let (result, watches) = call_and_verify(context, operation, cancelled).await;
     let mut result = unkillable.override_stopped(journal, operation, result).await;
-    // Such a start is repeated, and no failure keeps the group off this node afterwards.
+    // A shortage is an external fault: the start is repeated, and no failure keeps the group off
+    // this node afterwards.
     if operation.action == Action::Start
         && operation.word.roles.is_none()
         && result.attributes.contains_key(SHORTAGE)
@@ -473,7 +474,7 @@ fn outcome_of(
             let text = format!("{program} cannot be executed: {error}");
             exit_status::failed(exit_status::CANNOT_EXECUTE, &text)
         }
-        // The outcome already says that it timed out.
+        // The outcome already reports the timeout.
         Some(ExitReason::TimedOut) => (OpOutcome::TimedOut, None),
         Some(ExitReason::Cancelled) => (OpOutcome::Cancelled, None),
         None => exit_status::failed(1, "its exit status cannot be read"),

@@ -1,4 +1,5 @@
-//! Tells systemd to leave the mounts of resources alone at a shutdown (I2), whichever agent made them.
+//! Tells systemd to leave the mounts of resources alone at a shutdown (I2), whichever agent made
+//! them.
 
 use crate::log;
 use crm_agents::agents::systemd::shutdown_order;
@@ -10,7 +11,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// The mount points that have their order, or are about to get it.
 static ORDERED: Mutex<SortedSet<String>> = Mutex::new(SortedSet::new());
 
-/// It works on a thread of its own, so that a slow systemd delays no failover.
+/// Registers the resource's mounts with systemd. A separate thread does the work, so that a slow
+/// systemd delays no failover.
 pub(super) fn after_call(operation: &Operation, outcome: OpOutcome) {
     if outcome != OpOutcome::Done || !matches!(operation.action, Action::Start | Action::Status) {
         return;

@@ -75,7 +75,7 @@ pub(super) struct DeviceTimings {
 #[derive(Clone, Debug)]
 struct DeviceState {
     node: NodeId,
-    /// Its position, counted from 1, in a level with several devices.
+    /// The device's position, counted from 1, in a level with several devices.
     part: Option<u32>,
     device: FenceDevice,
     checked_at: Option<Instant>,
@@ -451,7 +451,7 @@ async fn check_device(
     let (limit, asked) = (duration(&one.device), clock::now());
     let answer = device::read_power(context, &one.node, &one.device, limit, cancelled).await;
     if interrupt.borrow_mut().take().is_none() {
-        // An interrupted check says nothing about the device.
+        // An interrupted check proves nothing about the device.
         postpone(known, one, intervals);
         return;
     }

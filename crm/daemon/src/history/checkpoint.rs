@@ -1,5 +1,5 @@
-//! What the discarded part of the history said about outages. Availability needs a month, which the
-//! history of a busy cluster does not hold.
+//! A summary of the outages in the discarded part of the history. Availability is computed over a
+//! month, which the history of a busy cluster does not hold.
 
 use super::read;
 use crm_api::{OutageLog, StampedEvent};

@@ -34,7 +34,8 @@ pub(super) struct Message {
     /// The nodes from which the sender waits for a message, to log that they are back.
     #[serde(default)]
     pub(super) lost: SortedSet<NodeId>,
-    /// What to mask in `parts`. The receiver may never have had the configuration with these values.
+    /// What to mask in `parts`. The receiver may never have had the configuration with these
+    /// values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) masked: Vec<String>,
 }

@@ -114,8 +114,8 @@ mod tests {
         }
     }
 
-    /// From any state that an interruption may leave, the steps lead to one key on all nodes, and no node ever sends with
-    /// a key that another one lacks.
+    /// From any state that an interruption may leave, the steps lead to one key on all nodes, and
+    /// no node ever sends with a key that another one lacks.
     #[test]
     fn a_rotation_can_begin_in_any_state() {
         let me = NodeId::new("alpha");

@@ -32,11 +32,11 @@ const WITNESS_HAS_NODE_KEYS: &str = "the witness has the keys of the nodes: whoe
 /// What is wrong with the packets from one address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Symptom {
-    /// They cannot be opened.
+    /// The packets cannot be decrypted or authenticated.
     Refused(Reject),
-    /// They come from a node that has no cluster either.
+    /// The sender is a node that has no cluster either.
     JoinsToo(NodeId),
-    /// They come from this configured node, whose links have other addresses.
+    /// The sender is this configured node, whose links have other addresses.
     Elsewhere(NodeId),
 }
 

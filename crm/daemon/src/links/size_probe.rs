@@ -3,8 +3,8 @@
 //!
 //! Every few seconds a node sends each peer a full-size question on each link, and gets a full-size
 //! answer. While that is missing it also sends small questions, which the peer answers with the
-//! last large one that it has received. So a dead link or peer is no finding, and the direction of a
-//! loss is known.
+//! last large one that it has received. So a dead link or peer is no finding, and the direction of
+//! a loss is known.
 //!
 //! A witness only answers. All paths to it count as link 0, because any one of them is enough.
 
@@ -22,14 +22,14 @@ const SINCE: u8 = 4;
 const INTERVAL: Span = Span::secs(5);
 /// The same of a path that loses large datagrams.
 const INTERVAL_LOSING: Span = Span::secs(1);
-/// This many small answers in a row without a large one make a finding. A path that loses a
-/// datagram now and then does not get there.
+/// A path is reported after this many small answers in a row without a large answer. The occasional
+/// loss of a datagram does not reach this count.
 const CONFIRMATIONS: u8 = 10;
 /// After this many unanswered questions the path is down, which the heartbeats report.
 const SILENT: u8 = 10;
 /// Clocks that differ by less are not reported.
 const SKEW: Span = Span::secs(3);
-/// A slower answer says little about the clock.
+/// A slower answer measures the peer's clock too inexactly.
 const ROUND_TRIP_MAX: Span = Span::secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,5 @@
-//! The newest lines of the log, kept in memory for `crm report`. A log on standard error cannot be read back.
+//! The newest lines of the log, kept in memory for `crm report`. A log on standard error cannot be
+//! read back.
 
 use super::Line;
 use std::collections::VecDeque;

@@ -1,6 +1,6 @@
-//! Chooses among the links to a disk one that can never lead to another disk.
+//! Chooses a symbolic link to a disk that can never lead to another disk.
 
-/// These contain an identifier that is unique in the world, or a name that the operator has given.
+/// Links that contain a globally unique identifier, or a name that the operator has given.
 const UNIQUE: [&str; 5] = [
     "/dev/mapper/",
     "/dev/disk/by-id/nvme-eui.",

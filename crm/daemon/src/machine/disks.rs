@@ -17,7 +17,7 @@ const BLOCK: u64 = 4096;
 pub struct Disk {
     path: String,
     number: u64,
-    /// Its directory below `/sys`.
+    /// The device's directory below `/sys`.
     sys: PathBuf,
 }
 
@@ -56,7 +56,7 @@ impl Disk {
         text_of(self.sys.join("size")).parse().map_or(0, |sectors: u64| sectors * 512)
     }
 
-    /// For a partition, that of its disk. Empty if there is none.
+    /// The serial number, or an empty string. A partition has the number of its disk.
     pub fn serial(&self) -> String {
         let whole = self.sys.join(if self.sys.join("partition").exists() { ".." } else { "." });
         let mut all = ["serial", "device/serial", "device/vpd_pg80", "device/wwid", "dm/uuid"]
@@ -93,7 +93,7 @@ impl Disk {
         links
     }
 
-    /// Says how it is mounted, now or at boot.
+    /// Describes how the disk is mounted, now or at boot.
     pub fn mounted(&self) -> Option<String> {
         let device = (libc::major(self.number), libc::minor(self.number));
         let mounts = Table::read().unwrap_or_default().mounts;
@@ -102,7 +102,8 @@ impl Disk {
         now.or_else(|| self.listed_in("/etc/fstab", 0))
     }
 
-    /// Says why nothing else may have it. Its contents do not count here.
+    /// Describes what uses the disk, so that nothing else may. The disk's contents do not count
+    /// here.
     pub fn user(&self) -> Option<String> {
         let name = |path: &Path| path.file_name().unwrap_or_default().display().to_string();
         let holder = || entries(self.sys.join("holders")).pop();
@@ -137,7 +138,7 @@ impl Disk {
         crm_linux::procfs::pids().ok()?.into_iter().find_map(|pid| {
             let mut files = entries(format!("/proc/{pid}/fd")).into_iter().flat_map(fs::read_link);
             files.find(|file| self.is_called(&file.to_string_lossy()))?;
-            // udev looks at a disk after every change.
+            // Ignore udev, which opens a disk after every change.
             let program = text_of(format!("/proc/{pid}/comm"));
             (!program.contains("udev")).then(|| format!("is open in process {pid} ({program})"))
         })

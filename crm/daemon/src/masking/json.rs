@@ -1,8 +1,10 @@
-//! Masks the strings of JSON, so that it stays valid. It works on the text, because `serde_json::Value` cannot hold 128-bit numbers.
+//! Masks the strings of JSON, so that it stays valid. It works on the text, because
+//! `serde_json::Value` cannot hold 128-bit numbers.
 
 use crm_config::Redactor;
 
-/// Masks each string value for which `applies(keys, value)` holds. `keys` lead from the root to that value.
+/// Masks each string value for which `applies(keys, value)` holds. `keys` lead from the root to
+/// that value.
 pub(crate) fn mask(
     json: &str,
     redactor: &Redactor,

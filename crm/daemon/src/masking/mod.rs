@@ -1,7 +1,8 @@
 //! The values that this daemon masks, shared by all of its threads.
 //!
-//! Known secrets are removed from a program's output when it is read (`executor/output/redact.rs`). The broad rule is applied later, when the
-//! reader is known (`control/reader.rs`). A message outlives the configuration whose values it repeats, so those values are remembered.
+//! Known secrets are removed from a program's output when it is read (`executor/output/redact.rs`).
+//! The broad rule is applied later, when the reader is known (`control/reader.rs`). A message
+//! outlives the configuration whose values it repeats, so those values are remembered.
 
 pub(crate) mod json;
 
@@ -23,7 +24,7 @@ pub(crate) const READER_MASKING_MINOR: u8 = 6;
 #[derive(Clone, Default)]
 pub(crate) struct Masking {
     state: Arc<Mutex<State>>,
-    /// Outside the lock, because the event loop sets it after every input.
+    /// This flag is outside the lock, because the event loop sets it after every input.
     has_older_node: Arc<AtomicBool>,
 }
 
@@ -63,7 +64,8 @@ impl State {
     }
 
     fn remember(&mut self, mut values: Vec<String>) {
-        // Known secrets get into no message, so they need not outlast their configuration.
+        // Known secrets never get into a message, so there is no need to remember those of an
+        // earlier configuration.
         let masks = Arc::make_mut(&mut self.masks);
         let known = Redactor::new(masks.secrets.clone());
         values.retain(|value| known.find(value).is_empty());

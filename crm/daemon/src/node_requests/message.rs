@@ -13,14 +13,14 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum Part {
     #[default]
     Report,
-    /// It has its secrets, unlike a report.
+    /// The previous configuration. Unlike a report, this part includes the secrets.
     PreviousConfig,
     /// The answer to the order in the question.
     VolumeStep,
 }
 
 impl Part {
-    /// The protocol minor version that introduced it.
+    /// The protocol minor version that introduced this part.
     pub(crate) fn since(self) -> u8 {
         match self {
             Part::Report => 4,
@@ -77,7 +77,7 @@ impl Message {
 /// An encoded [`Message`] for the event loop to send.
 #[derive(Debug)]
 pub(crate) enum Outgoing {
-    /// The answer to a request of this node.
+    /// An answer for the node that has asked.
     Answer(NodeId, Vec<u8>),
     /// A question to all nodes for the revisions that are missing here.
     RevisionsWanted(Vec<u8>),

@@ -1,5 +1,6 @@
 //! Runs a step of `crm drbd create` that another node has ordered. The program `crm` does the work,
-//! limits its own time, and refuses an order that would change something without the current ticket.
+//! limits its own time, and refuses an order that would change something without the current
+//! ticket.
 
 use crate::agent_program::AgentProgram;
 use std::io::{self, Read};

@@ -1,4 +1,5 @@
-//! The thread that prepares this node's answers and hands them out in chunks. It exists only while questions arrive.
+//! The thread that prepares this node's answers and hands them out in chunks. It exists only while
+//! questions arrive.
 
 use super::message::{Message, Outgoing, Part, Place};
 use super::volume_step;
@@ -18,14 +19,15 @@ const CHUNK_BYTES: usize = 8 * 1024;
 const QUESTIONS_MAX: usize = 16;
 /// Parts that can be fetched at the same time.
 const PARTS_MAX: usize = 3;
-/// The thread and its parts go after this time without a question.
+/// After this time without a question, the thread exits and drops the prepared parts.
 const IDLE: Duration = Duration::from_secs(10);
 /// Follows each collection, so that a flood of questions cannot keep a processor busy.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Enough to parse the most deeply nested configuration that is allowed.
 const STACK_BYTES: usize = 2 * 1024 * 1024;
 
-/// Who asks for which chunk, with which order, and this node's previous configuration at that time.
+/// The asking node, the chunk, the order if any, and this node's previous configuration at that
+/// time.
 type Question = (NodeId, Place, Option<String>, Option<Arc<PreviousConfig>>);
 
 #[derive(Debug)]

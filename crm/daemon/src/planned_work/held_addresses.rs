@@ -1,7 +1,7 @@
-//! Keeps new clients of an address waiting while it moves: their SYNs are dropped, so that they
-//! repeat them, and their ARP requests are answered.
+//! Keeps new clients of an address waiting while the address moves. SYNs are dropped, so that the
+//! clients send them again, and ARP requests are answered.
 //!
-//! The rules are in an nftables table of their own. They expire unless this daemon renews them.
+//! The rules are in a separate nftables table, and expire unless this daemon renews them.
 
 use crate::executor::{CallContext, helper_program};
 use crate::log;
@@ -23,7 +23,7 @@ const HOLD_MAX: Duration = Duration::from_secs(300);
 #[derive(Debug)]
 pub(crate) struct HeldAddresses {
     context: Rc<CallContext>,
-    /// Each with the end of its hold.
+    /// The addresses to hold, each with the time at which the hold ends.
     wanted: RefCell<SortedMap<IpAddr, Instant>>,
     /// A responder runs for as long as its entry exists.
     responders: RefCell<SortedMap<IpAddr, Arc<()>>>,

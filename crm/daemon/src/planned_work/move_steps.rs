@@ -45,7 +45,7 @@ fn result(error: Option<String>) -> OpResult {
     OpResult { reason: error, ..OpResult::of(outcome) }
 }
 
-/// The error says why it has failed.
+/// The error is the reason why the call has failed.
 async fn call(
     context: &CallContext,
     mut operation: Operation,
@@ -99,7 +99,8 @@ async fn drain(
     let all_have_ended = async {
         loop {
             listing = sockets().await.map(|sockets| requests.update(&sockets));
-            // A session in a transaction looks idle, so only its agent can tell.
+            // A session in a transaction seems idle on the network. Only the server's agent knows
+            // better.
             let has_sessions =
                 !requests.is_empty() && calls.iter().any(|(_, call)| !call.is_finished());
             let hook_runs = hook.as_ref().is_some_and(|hook| !hook.is_finished());

@@ -1,4 +1,4 @@
-//! Tells the connections with a request in progress from the idle ones, by when data last went in
+//! Distinguishes connections with a request in progress from idle ones, by when data last went in
 //! each direction (R43).
 
 use crm_collections::{SortedMap, SortedSet};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// An answer that has paused for this long is taken to be complete.
 const ANSWER_ENDS: Duration = Duration::from_millis(1200);
-/// The same for one that was seen to come in one piece.
+/// The same limit for an answer that was seen to come in one piece.
 const WHOLE_ANSWER_ENDS: Duration = Duration::from_millis(200);
 /// A new connection gets this long to send its first request.
 const FIRST_REQUEST: Duration = Duration::from_secs(6);
@@ -36,7 +36,8 @@ pub(super) struct OpenRequests {
 struct Connection {
     traffic: Traffic,
     pattern: Pattern,
-    /// When its client last spoke, the server has asked another one, which has not answered yet.
+    /// When the client last sent data, the server sent a request to a backend, which has not
+    /// answered yet.
     awaits_backend: bool,
 }
 
@@ -45,7 +46,7 @@ struct Connection {
 enum Pattern {
     #[default]
     Unknown,
-    /// It has had a short request, and the answer has come in one piece, if at all.
+    /// The client has sent a short request, and the answer has come in one piece, if at all.
     Exchange,
     /// An upload, or an answer in several pieces.
     Stream,
@@ -94,7 +95,8 @@ impl OpenRequests {
         self.activities().any(|(_, activity)| activity == Activity::Busy)
     }
 
-    /// The connections that may have work in them, including the clients that have a session.
+    /// Counts the connections that may have work in progress, including the clients that have a
+    /// session.
     pub(super) fn count_unfinished(&self, has_session: impl Fn(SocketAddr) -> bool) -> usize {
         let all = self.activities();
         all.filter(|(client, activity)| *activity != Activity::Idle || has_session(*client)).count()

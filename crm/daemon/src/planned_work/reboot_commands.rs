@@ -40,7 +40,8 @@ impl RebootCommands {
         };
         let error = match ended {
             Ok(Some(0)) => None,
-            // The shutdown kills the command that has begun it.
+            // A reboot command may be killed by the shutdown that it has begun, which is no
+            // failure.
             Ok(None | Some(129..160)) if order.step == RebootStep::Rebooting => None,
             Ok(Some(code)) => {
                 Some(format!("the {name} command exited with {code}; see {}", log.display()))

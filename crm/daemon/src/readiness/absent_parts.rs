@@ -1,5 +1,6 @@
 //! Decides whether the `validate` of an external agent may have failed only because the group does
-//! not run on this node: its volumes are not mounted here, and its addresses and devices are absent.
+//! not run on this node: its volumes are not mounted here, and its addresses and devices are
+//! absent.
 //!
 //! Built-in agents skip what is absent and say so. Other projects' agents cannot, so this goes by
 //! the exit code and the parameters. Of their messages, only the paths are used.
@@ -33,7 +34,8 @@ pub(super) fn explains_failure(
     code: i32,
     message: &str,
 ) -> bool {
-    // Agents differ in the code that they use for a missing file. The others mean something else.
+    // Agents use different exit codes for a missing file. The codes not listed here mean something
+    // else.
     let may_lack_a_part = matches!(
         Exit::from_code(code),
         Some(

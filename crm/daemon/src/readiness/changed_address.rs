@@ -1,5 +1,5 @@
 //! Finds an edit that takes an address out of this machine's networks. With an explicit interface
-//! it would start, but most likely no client could reach it.
+//! the resource would start, but most likely no client could reach the address.
 
 use crm_agents::metadata::ClaimKind;
 use crm_core::data::readiness::ResourceOrder;

@@ -59,7 +59,7 @@ impl GroupCheck<'_> {
     }
 }
 
-/// `None` if it was cancelled.
+/// Returns `None` after a cancellation.
 pub(super) async fn check(
     context: &CallContext,
     order: GroupCheck<'_>,
@@ -81,7 +81,7 @@ pub(super) async fn check(
         created.extend(paths.may_create);
 
         let id = &resource.spec.id;
-        // One fault says enough.
+        // The first fault is enough, so skip the validation of later resources.
         if resource.may_run && findings.faults.is_empty() {
             let mut verdict = match resource.validate {
                 true => validate(calls, &resource, &operation, &mut created, cancelled).await?,
@@ -116,7 +116,7 @@ pub(super) async fn check(
             }
         }
         if resource.probe && resource.is_new && resource.spec.claims_a(ClaimKind::Address) {
-            // Its agent would mistake it for the address that runs under the same name.
+            // The agent would mistake the new address for the one that runs under the same name.
             let mut addresses = resource.spec.claimed(ClaimKind::Address);
             findings.running.extend(addresses.any(|it| has_address(&it)).then(|| id.clone()));
         } else if resource.probe {
@@ -249,7 +249,7 @@ fn judge_call(order: &ResourceOrder, result: &OpResult, is_built_in: bool) -> Op
         {
             (None, "validate failed".to_owned())
         }
-        // Its `status` reports such a fault to placement, and does so at once.
+        // The agent's `status` reports such a fault to placement, and does so at once.
         _ if spec.observe_everywhere && result.attributes.contains_key("outside") => {
             let missing = result.attributes.get(MISSING_INTERFACE);
             return Some(missing.map_or(Verdict::Passed, |it| {

@@ -117,7 +117,7 @@ fn unwritable(directory: &Path) -> Option<ReadinessFault> {
     Some(ReadinessFault::NotWritable { directory, reason })
 }
 
-/// A socket stays bound when its address is removed, so the links themselves do not show that.
+/// A socket stays bound when its address is removed, so the links cannot reveal a missing address.
 fn present_addresses() -> Option<Vec<IpAddr>> {
     Some(interfaces::addresses().ok()?.iter().map(|address| address.ip).collect())
 }

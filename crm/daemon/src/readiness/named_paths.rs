@@ -1,4 +1,4 @@
-//! Looks at the paths in a resource's parameters, for the mistakes of an edit that no agent can
+//! Checks the paths in a resource's parameters, to find the mistakes of an edit that no agent can
 //! see.
 
 use super::absent_parts::{parameter_paths, paths};
@@ -10,13 +10,13 @@ use std::time::SystemTime;
 
 #[derive(Default)]
 pub(super) struct NamedPaths {
-    /// They do not exist, and the resource's start may change that.
+    /// Paths that do not exist, but that the resource's start may create.
     pub(super) may_create: Vec<String>,
     pub(super) fault: Option<String>,
 }
 
-/// `started` is when the resource was started by its present definition. This looks on a thread of
-/// its own, because a filesystem may hang.
+/// `started` is when the resource was started by its present definition. The check runs on a
+/// separate thread, because a filesystem may hang.
 pub(super) async fn examine(order: &ResourceOrder, started: Option<SystemTime>) -> NamedPaths {
     if parameter_paths(&order.spec).next().is_none() {
         return NamedPaths::default();
@@ -40,8 +40,9 @@ fn unmounted_path(order: &ResourceOrder) -> Option<String> {
     Some(format!("{path} is on a volume that would no longer be mounted there before it starts"))
 }
 
-/// A changed path in a command line that does not exist. The program may create it, unless the
-/// old one was its input: there before the start, and not written since.
+/// Finds a changed path in a command line that does not exist. The program may create the new path,
+/// unless the old path was an input: a file that existed before the start, and has not been written
+/// since.
 fn missing_argument(order: &ResourceOrder, started: SystemTime) -> Option<String> {
     let (before, after) = (arguments(order.replaces.as_ref()?), arguments(&order.spec));
     if before.len() != after.len() {
@@ -52,7 +53,7 @@ fn missing_argument(order: &ResourceOrder, started: SystemTime) -> Option<String
             return None;
         }
         let old_file = old.metadata().ok()?;
-        // An idle log looks like an input.
+        // Exclude logs: an idle log has not been written since the start either, but is no input.
         let is_log = old.to_string_lossy().contains("log");
         let is_input = old_file.modified().ok()? < started && !is_log;
         let lacks_directory = !old_file.is_dir() && !new.parent()?.exists();

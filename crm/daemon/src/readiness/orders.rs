@@ -1,4 +1,4 @@
-//! Carries out a readiness order that is about a group, whoever has asked for it.
+//! Carries out a readiness order about a group, for a routine check or for a precheck.
 
 use super::group::{self, GroupCheck};
 use crate::executor::{CallContext, ReadOnlyCalls, cancellation};
@@ -11,7 +11,7 @@ use crm_core::data::readiness::{
 };
 use tokio::sync::oneshot;
 
-/// `None` if it was cancelled.
+/// Returns `None` after a cancellation.
 pub(crate) async fn carry_out(
     context: &CallContext,
     order: &ReadinessOrder,
@@ -41,8 +41,8 @@ pub(crate) async fn carry_out(
     Some(findings)
 }
 
-/// Looks on a thread of its own, because a filesystem may hang. A check that gives no answer, for
-/// example because its thread cannot start, has not passed.
+/// Checks the group's set-up on a separate thread, because a filesystem may hang. A check that
+/// gives no answer, for example because the thread cannot start, has not passed.
 async fn setup_fault(order: &ReadinessOrder) -> Option<ReadinessFault> {
     let (cluster, id) = (order.cluster.clone(), order.setup_of.iter().next()?.clone());
     let (answer, found) = oneshot::channel();

@@ -54,7 +54,7 @@ enum Claim {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct DisputeState {
-    /// It has been a standby since the groups last followed it.
+    /// This node has been a standby since the groups last followed its primary.
     was_standby: bool,
     due: Option<Time>,
 }

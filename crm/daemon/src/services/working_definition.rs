@@ -12,7 +12,8 @@ fn file(context: &CallContext, service: &ServiceId) -> PathBuf {
     context.paths.agent_state_dir.join(format!("{service}.role.definition"))
 }
 
-/// The definition that has worked last, unless it asks for the role in the same way as `configured`.
+/// The definition that has worked last, unless it asks for the role in the same way as
+/// `configured`.
 pub(super) fn other_than(context: &CallContext, configured: &Service) -> Option<Service> {
     let bytes = fs::read(file(context, &configured.id)).ok()?;
     let saved: Service = serde_json::from_slice(&bytes).ok()?;

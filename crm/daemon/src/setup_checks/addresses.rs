@@ -99,7 +99,7 @@ impl Machine<'_> {
         let Some(subnet) = neighbours.max_by_key(|it| (Some(it.prefix) == prefix, it.prefix))
         else {
             let help = format!("it has {}; if that is intended, set `interface`", listed(self.own));
-            // Without its links, the machine is not in its place yet.
+            // A machine without its link addresses is not on the cluster's network yet.
             return (!params.contains_key("interface") && self.own_link(0).is_some())
                 .then(|| (format!("{ip} is in no subnet of this machine"), help));
         };

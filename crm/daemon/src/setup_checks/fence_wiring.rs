@@ -1,5 +1,5 @@
-//! Finds fencing devices that this node cannot log in to, or that would switch this node off
-//! instead of their own.
+//! Finds fencing devices that this node cannot log in to, or that would power off this node instead
+//! of their target.
 
 use super::{Slip, at};
 use crate::machine::{text_of, tool_output};
@@ -96,9 +96,9 @@ fn password_file(device: &FenceDevice) -> Option<Slip> {
 pub struct DrillMarker(PathBuf);
 
 impl DrillMarker {
-    /// An operator who is not root cannot write it, and drills without it.
+    /// An operator who is not root cannot write the marker. The drill then runs without one.
     pub fn write(state: &Path, cluster: &Cluster, node: &NodeId) -> DrillMarker {
-        // An interrupted command must not leave it behind.
+        // An interrupted command must not leave the marker behind.
         let _ = interruptions().thread_block();
         let text = format!("{} {}", boot_id(), wiring(cluster, node));
         let _ = crate::store::replace_file(&marker_file(state), text.as_bytes(), 0o600);

@@ -1,5 +1,5 @@
-//! Finds the slips of a set-up that a valid file can still have. `crm check` warns about all of
-//! them. Those that lose data or make a takeover fail are readiness checks too.
+//! Finds the mistakes of a set-up that a valid file can still have. `crm check` warns about all of
+//! them. The readiness checks also report the mistakes that lose data or make a takeover fail.
 
 mod addresses;
 pub mod drbd_host;
@@ -14,7 +14,7 @@ use crm_core::types::id::NodeId;
 use crm_drbd::conf::Configuration;
 use std::path::Path;
 
-/// `me` is the node that this machine is, if it is one. `state` is its daemon's state directory.
+/// `me` names this machine if it is a node of the cluster. `state` is the daemon's state directory.
 pub fn mismatches(state: &Path, cluster: &Cluster, me: Option<&NodeId>) -> Vec<Mismatch> {
     let drbd = me.and_then(|_| drbd_host::configuration().ok()).unwrap_or_default();
     let mut all = volumes::check(cluster, &drbd);

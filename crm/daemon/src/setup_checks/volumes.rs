@@ -75,7 +75,7 @@ impl Layer<'_> {
         let device =
             self.resource.params.get("device").filter(|_| mount_point(self.resource).is_some())?;
         let is_backing = |disk: &String| {
-            // That is both the disk of a diskless node and the device of a `tmpfs`.
+            // `none` is both the disk of a diskless node and the device of a `tmpfs`.
             disk != "none"
                 && (disk == device || Disk::find(disk).is_ok_and(|disk| disk.is_called(device)))
         };
@@ -157,7 +157,8 @@ fn mount_point(resource: &Resource) -> Option<String> {
     claims.find(|it| it.kind == Some(ClaimKind::MountPoint)).map(|it| it.value)
 }
 
-/// Only the end of a chain of links counts: one may lead into a volume, or out of it.
+/// Only the end of a chain of symbolic links counts, because a link may lead into or out of a
+/// volume.
 fn is_below(path: &str, mount: &str) -> bool {
     let ends = destination(Path::new(path)).zip(destination(Path::new(mount)));
     ends.is_some_and(|(path, mount)| path.starts_with(mount))

@@ -83,7 +83,7 @@ fn resolve_host(text: &str, port: u16) -> Result<Vec<SocketAddr>, Hinted> {
 pub struct ContactProbe {
     /// The node that answered.
     pub answered: Option<NodeId>,
-    /// It sends heartbeats to this node, so its configuration has this name and address.
+    /// The contact sends heartbeats to this node, so its configuration has this name and address.
     pub knows_this_node: bool,
     /// An address whose packets could not be opened: it has another key or another cluster.
     pub incompatible: Option<IpAddr>,

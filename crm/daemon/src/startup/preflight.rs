@@ -28,7 +28,7 @@ pub(crate) struct Preflight {
     pub(crate) own_name: OwnName,
     pub(crate) identity: Identity,
     pub(crate) keys: crm_wire::AuthKeys,
-    /// Not fatal: it only costs the witness's vote.
+    /// A problem with the witness's key is not fatal, and only costs the witness's vote.
     pub(crate) witness_key_problem: Option<String>,
     pub(crate) stored: Stored,
     pub(crate) contacts: Vec<SocketAddr>,

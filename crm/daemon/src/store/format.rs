@@ -81,7 +81,7 @@ fn read(version: u32, payload: &[u8]) -> Result<Stored, encoding::Error> {
         (FORMAT_OLDEST, _) => {
             // Format 2 lacks the last field, the set of possible successors. Append an empty one.
             let mut stored = encoding::read_stored(MINOR_LOWEST, &[payload, &[0]].concat())?;
-            // Its fingerprints were of another kind, so the fork history is discarded once.
+            // Format 2 had another kind of fingerprint, so the fork history is discarded once.
             stored.committed = None;
             if let Some(record) = &mut stored.record {
                 record.history.clear();

@@ -49,7 +49,8 @@ impl Timer {
     pub(crate) async fn due(&mut self) {
         loop {
             let Ok(mut ready) = self.ready.readable().await else {
-                // Not expected. The loop must neither spin nor wait forever.
+                // This error is not expected. Sleep briefly, because the loop must neither spin nor
+                // wait forever.
                 tokio::time::sleep(FALLBACK).await;
                 break;
             };

@@ -141,7 +141,7 @@ async fn listen(
     loop {
         let length = reader.read(&mut part).await?;
         if length == 0 {
-            // It has exited; discard any partial line.
+            // The program has exited. Discard any partial line.
             drop(source);
             return Ok(());
         }

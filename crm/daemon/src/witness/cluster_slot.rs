@@ -261,7 +261,7 @@ impl ClusterSlot {
     fn of_cluster(&self, event: impl Into<Event>) -> Event {
         let event: Event = event.into();
         let text = format!("cluster {}: {}", self.place.cluster, event.text);
-        // These are warnings on a node, but harmless on a machine that runs no groups.
+        // These events are warnings on a node, but harmless on a machine that runs no groups.
         let severity = match event.code() {
             EventCode::CoordinatorLost | EventCode::PeerLate | EventCode::NearMiss => {
                 Severity::Info

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 const ENDPOINT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Proves that the store refuses conflicting writes, and that the vote can be read. With `keys`, it also checks that the place is
-/// not taken by another value. Returns what is wrong with single endpoints, which a daemon notices only when it needs them.
+/// Proves that the store refuses conflicting writes, and that the vote can be read. With `keys`, it
+/// also checks that the place is not taken by another value. Returns what is wrong with single
+/// endpoints, which a daemon notices only when it needs them.
 ///
 /// # Errors
 /// What the daemon would report about this store.

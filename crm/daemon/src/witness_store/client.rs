@@ -1,4 +1,5 @@
-//! One configured store: translates between the core's types and the store's, and seals and opens the vote.
+//! One configured store: translates between the core's types and the store's, and seals and opens
+//! the vote.
 
 use crate::system::random;
 use crm_core::data::witness_store::{
@@ -18,7 +19,8 @@ pub(super) struct Client {
     pub(super) store: WitnessStore,
     pub(super) cluster: ClusterId,
     connection: Arc<dyn Store>,
-    /// The keys that last opened or sealed the vote. After a rotation they open it until it has been sealed again.
+    /// The keys that last opened or sealed the vote. After a rotation they open it until it has
+    /// been sealed again.
     keys_of_vote: Mutex<Option<AuthKeys>>,
 }
 

@@ -1,6 +1,8 @@
-//! Carries out the core's requests to a witness store (R31). The core decides what is asked and when it is repeated.
+//! Carries out the core's requests to a witness store (R31). The core decides what is asked and
+//! when it is repeated.
 //!
-//! Each request has a thread of its own, so that it delays neither a heartbeat nor the next request.
+//! Each request has a thread of its own, so that it delays neither a heartbeat nor the next
+//! request.
 
 mod check;
 mod client;
@@ -75,7 +77,8 @@ impl WitnessStoreRequests {
         }
     }
 
-    /// Has the vote sealed with the new keys soon. Until then, a restarted daemon could not open it.
+    /// Has the vote sealed with the new keys soon. Until then, a restarted daemon could not open
+    /// it.
     pub(crate) fn keys_changed(&self) {
         if self.is_in_use() {
             let to_loop = self.to_loop.clone();

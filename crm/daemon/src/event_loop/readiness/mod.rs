@@ -35,7 +35,7 @@ impl OpenChecks {
 }
 
 impl Daemon {
-    /// Begins the checks that are due. It needs no timer, because heartbeats wake the loop.
+    /// Begins the checks that are due. No timer is needed, because heartbeats wake the loop.
     pub(crate) fn poll_readiness(&mut self, now: Time) -> Result<Flow, String> {
         let open = &mut self.readiness;
         if now < open.next_poll {

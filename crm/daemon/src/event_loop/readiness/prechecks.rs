@@ -1,4 +1,4 @@
-//! Works through the orders of the prechecks that nodes have asked this one for.
+//! Works through the orders of the prechecks that were requested from this node.
 
 use super::OpenChecks;
 use crm_core::data::readiness::{Findings, PrecheckAnswer, PrecheckTask, ReadinessOrder};
@@ -36,7 +36,7 @@ impl OpenChecks {
         }
     }
 
-    /// An operator waits for these, so the routine checks of other groups do not hold them up.
+    /// An operator waits for a precheck, so its orders do not queue behind the routine checks.
     pub(super) fn next_precheck_order(&mut self, node: &Node) -> Option<ReadinessOrder> {
         let has_room = |it: &&mut OpenPrecheck| it.running.len() < GROUPS_AT_ONCE;
         self.prechecks.iter_mut().filter(has_room).find_map(|precheck| {

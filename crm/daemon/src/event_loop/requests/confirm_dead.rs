@@ -1,4 +1,4 @@
-//! R20: a confirmation of a death reaches the core only if no fencing device contradicts it.
+//! Passes `crm confirm-dead` to the core only if no fencing device contradicts it (R20).
 
 use crate::control::ClientRequest;
 use crate::event_loop::Daemon;

@@ -252,7 +252,8 @@ impl Daemon {
                 Reply::End
             }
             Request::AlertUndelivered { id, recipient, subject, reason, mut alert } => {
-                // An event must fit into a message to the other nodes. They give up what they cannot read.
+                // An event must fit into a message to the other nodes. They give up what they
+                // cannot read.
                 alert.truncate(alert.floor_char_boundary(crm_api::UndeliveredAlert::BYTES_MAX));
                 let [id, recipient, subject, reason] =
                     [id, recipient, subject, reason].map(|text| sanitized(&text));
@@ -315,7 +316,7 @@ impl Daemon {
     }
 }
 
-/// Who has applied a revision. The client may name the user who has called `sudo`.
+/// Names the author of a revision. The client may name the user who has called `sudo`.
 fn author(user: &str, sudo_user: &str, node: &NodeId) -> String {
     match sanitized(&String::from_iter(sudo_user.chars().take(32))).as_str() {
         "" => format!("{user} on {node}"),

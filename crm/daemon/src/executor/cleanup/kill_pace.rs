@@ -8,7 +8,8 @@ use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// The work of other tasks may be counted for an attempt that has to wait, so this bounds the error.
+/// The work of other tasks may be counted for an attempt that has to wait, so this bounds the
+/// error.
 const REST_MAX: Duration = Duration::from_secs(1);
 
 thread_local! {

@@ -1,7 +1,8 @@
 //! Reads the environment of another process on a separate thread.
 //!
-//! The kernel locks the memory of the process for that. A process that hangs on a dead disk or server may hold the lock,
-//! and then the reader hangs too. That must not be the thread that calls agents.
+//! The kernel locks the memory of the process for that. A process that hangs on a dead disk or
+//! server may hold the lock, and then the reader hangs too. That must not be the thread that calls
+//! agents.
 
 use crm_collections::SortedMap;
 use crm_linux::procfs::{Stat, nonblocking as procfs};
@@ -20,8 +21,8 @@ const READERS_MAX: usize = 32;
 /// Small, because the memory of the daemon may be locked.
 const STACK_BYTES: usize = 64 * 1024;
 
-/// When each running read began, by pid and start time. A process that hangs ties up only one thread, however often it
-/// is checked.
+/// When each running read began, by pid and start time. A process that hangs ties up only one
+/// thread, however often it is checked.
 static READERS: Mutex<SortedMap<(i32, u64), Instant>> = Mutex::new(SortedMap::new());
 
 /// What a process was started with.
@@ -30,7 +31,7 @@ pub(super) enum Environ {
     Read(Vec<u8>),
     /// The process is gone, or at least its memory is.
     Gone,
-    /// It belongs to another user.
+    /// The process belongs to another user.
     Foreign,
     /// The kernel did not show it, or not in time.
     Hidden,
@@ -91,7 +92,8 @@ fn is_foreign(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::PermissionDenied
 }
 
-/// When the read began that this one must wait for: a read of the same process or, if all threads are busy, the newest.
+/// When the read began that this one must wait for: a read of the same process or, if all threads
+/// are busy, the newest.
 fn blocking_read_since(who: (i32, u64)) -> Option<Instant> {
     let readers = readers();
     let full = readers.len() >= READERS_MAX;

@@ -45,7 +45,7 @@ thread_local! {
 #[derive(Clone, Copy)]
 struct Adopted {
     started: u64,
-    /// That of `/proc/PID`, which changes when the pid is reused.
+    /// The inode of `/proc/PID`, which changes when the pid is reused.
     inode: u64,
 }
 
@@ -89,7 +89,7 @@ struct ScanResult {
     unseen: Option<io::Error>,
     /// The daemon's children that were seen: pid, start time, and whether each was a zombie.
     listed: SortedSet<(i32, u64, bool)>,
-    /// One of them exited before it was identified, and may have forked first.
+    /// A listed child exited before it was identified, and may have forked first.
     vanished: bool,
 }
 

@@ -28,7 +28,7 @@ struct Leftover {
     group: GroupId,
     resource: ResourceId,
     action: Action,
-    /// It belongs to a readiness check, and so holds up only further readiness checks.
+    /// The call belongs to a readiness check, and so holds up only further readiness checks.
     is_readiness: bool,
     tree: ProcessTree,
 }

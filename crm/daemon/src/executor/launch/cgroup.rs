@@ -1,7 +1,7 @@
 //! Gives each agent call its own cgroup, so that all its descendants can be found and killed.
 //!
-//! They are created below the daemon's own cgroup; its systemd unit has `Delegate=yes`. The daemon also works without a
-//! writable cgroup.
+//! They are created below the daemon's own cgroup; its systemd unit has `Delegate=yes`. The daemon
+//! also works without a writable cgroup.
 
 use super::spawn_retry;
 use crm_core::data::status::event::EventData;
@@ -24,7 +24,8 @@ pub(crate) struct Parent {
 }
 
 impl Parent {
-    /// As [`Parent::find`], but retries during a shortage, because the result holds until the daemon ends.
+    /// As [`Parent::find`], but retries during a shortage, because the result holds until the
+    /// daemon ends.
     pub(crate) async fn find_in_time(prefix: &str) -> Option<Parent> {
         match spawn_retry::wait_for(PATIENCE, pending(), || Parent::find(prefix)).await {
             Ok((found, _)) => found,
@@ -36,7 +37,8 @@ impl Parent {
         }
     }
 
-    /// `None` if there is no writable cgroup v2. An error is a shortage of descriptors, memory or processes.
+    /// `None` if there is no writable cgroup v2. An error is a shortage of descriptors, memory or
+    /// processes.
     pub(crate) fn find(prefix: &str) -> io::Result<Option<Parent>> {
         match Parent::probe(prefix) {
             Err(error) if !is_shortage(&error) => Ok(None),

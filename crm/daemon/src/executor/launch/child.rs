@@ -202,7 +202,7 @@ impl RunningChild {
             }
         }
         if !exited {
-            // The pidfd reaches it even before it leads its session.
+            // Kill through the pidfd, which works even before the child leads its session.
             self.child.kill();
         }
         let killed = self.tree.end(crate::executor::cleanup::process_tree::KILL_TIMEOUT).await;

@@ -158,7 +158,7 @@ pub(in crate::executor) fn missing_dependency(
     Some(MissingDependency { script, file })
 }
 
-/// The places at which an agent that is not built in is looked for, in order.
+/// The search path of an agent that is not built in, in order.
 pub(in crate::executor) fn agent_files(paths: &AgentPaths, spec: &Resource) -> Vec<PathBuf> {
     let directories = match &spec.agent.class {
         AgentClass::Own => vec![paths.agents_dir.clone()],
@@ -201,7 +201,7 @@ fn require_executable(file: &Path) -> Result<(), String> {
     if is_executable(file) { Ok(()) } else { Err(missing(&[file], "install the agent")) }
 }
 
-/// Says where the agent was expected. The outcome already says that it is missing.
+/// Names the places where the agent was expected. The outcome already reports the agent as missing.
 fn missing(files: &[&Path], hint: &str) -> String {
     let paths: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
     format!("expected an executable at {}; {hint}", paths.join(" or "))

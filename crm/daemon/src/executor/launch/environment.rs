@@ -52,7 +52,8 @@ pub(crate) fn environment(
             .collect();
         all.insert(format!("CRM_{plain}"), value.clone());
     }
-    // Only the cluster may set these, so no parameter may supply them when it does not.
+    // Only the cluster may set these variables. A parameter must not supply one that the cluster
+    // leaves unset.
     all.remove(DATA);
     all.remove(DATA_HISTORY);
     all.remove(DATA_SUCCESSOR);

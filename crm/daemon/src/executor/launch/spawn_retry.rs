@@ -1,6 +1,6 @@
-//! Retries starting a process while the machine is out of resources. That may be over in a moment,
-//! for example once another agent's fork bomb is killed. It says nothing about the resource, and a
-//! failed stop would get the node fenced (R21).
+//! Retries starting a process while the machine is out of resources. The shortage may be over in a
+//! moment, for example once another agent's fork bomb is killed. A shortage proves nothing about
+//! the resource, and a failed stop would get the node fenced (R21).
 
 use crm_linux::is_shortage;
 use std::io;

@@ -1,5 +1,5 @@
-//! Removes known secrets from a child's output. Programs echo their parameters unasked, and an agent's
-//! last line ends up in the status, the events and the log of every node.
+//! Removes known secrets from a child's output. Programs echo their parameters unasked, and an
+//! agent's last line ends up in the status, the events and the log of every node.
 
 use super::fd3_reader::Fd3Reader;
 use crate::masking::Masking;
@@ -16,7 +16,8 @@ const MESSAGES: &str = "busy degraded frozen in_use misnamed needs_restart note 
 pub(crate) struct Redactor(crm_config::Redactor);
 
 impl Redactor {
-    /// For a program with these parameters. They may come from a password file or an earlier configuration.
+    /// For a program with these parameters. They may come from a password file or an earlier
+    /// configuration.
     pub(crate) fn of(params: &SortedMap<String, String>, masking: &Masking) -> Redactor {
         Redactor::new(secrets_in(params), masking)
     }
@@ -45,8 +46,9 @@ impl Redactor {
         if self.0.is_empty() { text } else { self.0.redact_tail(&text, is_cut) }
     }
 
-    /// Redacts the reason and the sentences among the attributes. The cluster decides on the other attributes, such as roles, positions
-    /// and node names, so those are masked only when a client asks for the status.
+    /// Redacts the reason and the sentences among the attributes. The cluster decides on the other
+    /// attributes, such as roles, positions and node names, so those are masked only when a client
+    /// asks for the status.
     pub(in crate::executor) fn redact_messages(&self, fd3: &mut Fd3Reader) {
         fd3.reason = fd3.reason.take().map(|text| self.0.redact(&text));
         for (name, text) in &mut fd3.attributes {

@@ -112,8 +112,8 @@ pub(crate) fn interpret(
     }
 }
 
-/// Whether a shell or the dynamic linker could not start a program for lack of resources. With another
-/// exit code, the same words may be about the server's own limits.
+/// Whether a shell or the dynamic linker could not start a program for lack of resources. With
+/// another exit code, the same words may be about the server's own limits.
 pub(in crate::executor) fn is_shortage(code: i32, output: &str) -> bool {
     [2, CANNOT_EXECUTE, 127, 254].contains(&code)
         && script_output::reports_resource_shortage(output)

@@ -5,13 +5,13 @@
 pub(super) enum ReportedState {
     Running,
     Stopped,
-    /// It reports neither state, both, or one with a condition.
+    /// The output reports neither state, both states, or a state with a condition.
     Unclear,
 }
 
 /// `isn't` is split into `isn` and `t`.
 const NOT: [&str; 2] = ["not", "t"];
-/// These negate too, but often only a part: `no jobs running`, `0 stopped`.
+/// Words that negate too, but often only a part: `no jobs running`, `0 stopped`.
 const NONE: [&str; 5] = ["no", "none", "nothing", "never", "0"];
 /// Words that may follow `not running` or `stopped` without changing their meaning. Any other word
 /// may turn them into a health report: `not running properly`, `stopped responding`.
@@ -70,9 +70,9 @@ const DOUBTS: [&str; 30] = [
 ];
 /// Words that begin a new clause.
 const CONJUNCTIONS: [&str; 3] = ["but", "and", "because"];
-/// Anywhere before a state word, these turn it into a question.
+/// Words that turn a later state word into a question.
 const CONDITIONS: [&str; 5] = ["if", "whether", "unless", "until", "cannot"];
-/// Directly before a state word, these make it a wish (`should be`), past, or still in progress.
+/// Words that make the next state word a wish (`should be`), past, or still in progress.
 const HEDGES: [&str; 5] = ["be", "was", "were", "being", "stopped"];
 /// `seems to be running` counts as `is running`.
 const SEEMS: [&str; 4] = ["seems", "seem", "appears", "appear"];

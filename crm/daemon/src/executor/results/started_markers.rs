@@ -61,7 +61,7 @@ impl Journal {
                 fs::write(marker, REFUSED)
             }
             (Action::Start, OpOutcome::Failed { .. }) => fs::write(marker, FAILED),
-            // It was started by hand, or has come up after all.
+            // The resource was started by hand, or has come up after all.
             (Action::Status, OpOutcome::Done)
                 if !fs::metadata(&marker).is_ok_and(|it| it.len() == 0) =>
             {

@@ -22,9 +22,9 @@ const UNKNOWN: i32 = 4;
 /// Whether the status confirms the script's result.
 #[derive(Debug, PartialEq, Eq)]
 enum Verification {
-    /// It agrees or is unclear.
+    /// The status agrees with the result, or is unclear.
     Confirmed,
-    /// It contradicts the result; holds the state that it reports.
+    /// The status contradicts the result, and reports this state.
     Contradicted(&'static str),
     /// The operation was cancelled meanwhile.
     Cancelled,
@@ -137,8 +137,8 @@ async fn poll_status(
             }
             // An unclear status does not override an earlier contradiction.
             _ if contradiction.is_some() => contradiction,
-            // It may be about to exit. It was never seen running here, so the stop is the only
-            // evidence; keep polling.
+            // The server may be about to exit. The resource was never seen running here, so the
+            // stop is the only evidence. Keep polling.
             (Action::Stop, OpOutcome::Failed { code: UNKNOWN }) if operation.probe => None,
             // A status that hangs, cannot be executed or is killed does not prove the stop.
             (Action::Stop, OpOutcome::TimedOut) => Some("may run (the status timed out)"),

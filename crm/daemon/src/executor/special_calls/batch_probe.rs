@@ -1,9 +1,9 @@
-//! Many probes or `validate` calls of `process` resources share one agent call, because most of
-//! them find nothing.
+//! Combines the probes or `validate` calls of many `process` resources into one agent call, because
+//! most probes find nothing.
 //!
-//! The shared call starts after each of its questions was asked, so its answer is as fresh as that
-//! of a single one. It can only prove a resource absent or valid; in any other case the resource
-//! gets its own call.
+//! The shared call starts after all questions of the batch were asked, so each answer is as fresh
+//! as that of a single call. A batch can only prove a resource absent or valid. In any other case
+//! the resource gets its own call.
 
 use crate::executor::launch::command_line;
 use crate::executor::{CallContext, one_call, with_reason};
@@ -76,7 +76,8 @@ impl Queue {
         let (signal, mut answer) = oneshot::channel();
         self.waiting.borrow_mut().push((line, signal));
 
-        // The lock is fair, so a question that gets it without an answer is first in the queue.
+        // The lock is fair. A question that is still unanswered on getting the lock is therefore
+        // first in the queue.
         let _lock = self.one_at_a_time.lock().await;
         let mut answered = answer.try_recv();
         if answered == Err(oneshot::error::TryRecvError::Empty) {

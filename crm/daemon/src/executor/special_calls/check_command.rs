@@ -1,7 +1,7 @@
 //! The shell command of a health check.
 //!
-//! It runs far more often than an agent, so it gets no cgroup, and one entry in the journal for all its runs. Its processes are
-//! known by their session and their token.
+//! A check runs far more often than an agent. The command therefore gets no cgroup, and all runs
+//! share one entry in the journal. The session and the token identify its processes.
 
 use crate::agent_program::AGENT_NAME;
 use crate::executor::cleanup::process_tree::{KILL_TIMEOUT, ProcessTree};
@@ -120,8 +120,9 @@ impl<'a> CheckCommand<'a> {
         result
     }
 
-    /// A misspelt or missing script says nothing about a service, and must not take it down. But if a named check has passed
-    /// before, this node has lost something, such as the script's disk. That restarts nothing, and groups can leave the node.
+    /// A misspelt or missing script proves nothing about a service, and must not take the service
+    /// down. But if a named check has passed before, this node has lost something, such as the
+    /// script's disk. Such a failure restarts nothing, and lets groups leave the node.
     fn fails_if_missing(&self) -> bool {
         self.is_named && self.has_passed
     }
@@ -136,7 +137,8 @@ impl<'a> CheckCommand<'a> {
         let ended = running.wait(timeout, cancellation(stopped)).await;
         let is_stuck = ended.as_ref().is_ok_and(|ended| ended.left.is_some());
         let tree = &running.tree;
-        // A search of /proc after every run would cost more than the command, and grows with the number of services.
+        // A search of /proc after every run would cost more than the command, and grows with the
+        // number of services.
         let has_leftovers = killpg(Pid::from_raw(tree.leader), None).is_ok();
         if is_stuck || (has_leftovers && tree.end(KILL_TIMEOUT).await.is_err()) {
             self.unkillable = Some(tree.clone());
@@ -191,7 +193,8 @@ impl Drop for CheckCommand<'_> {
     }
 }
 
-/// The program and its arguments, if a shell would do nothing but execute them. That saves one `exec` for each run.
+/// The program and its arguments, if a shell would do nothing but execute them. That saves one
+/// `exec` for each run.
 fn plain_words(command: &str) -> Option<(&str, Vec<&str>)> {
     let is_plain =
         command.bytes().all(|it| it.is_ascii_alphanumeric() || b" /._-+:,@=".contains(&it));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns its output. The error is the first line of that.
+/// Returns the program's output, or the first line of the output as the error.
 pub(crate) async fn run(
     context: &CallContext,
     name: &str,

@@ -42,7 +42,7 @@ pub(crate) struct ReadOnlyCalls<'a>(pub(crate) &'a CallContext);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Network {
     Own,
-    /// An empty one, in which the group's addresses can be bound.
+    /// An empty network namespace, in which the group's addresses can be bound.
     BindAnywhere,
 }
 
@@ -69,8 +69,8 @@ pub(crate) enum Validated {
 }
 
 impl ReadOnlyCalls<'_> {
-    /// Calls `validate` for the resource of a status operation. A script has no such action, so it
-    /// only has to be there, with what it needs.
+    /// Calls `validate` for the resource of a status operation. A script has no such action, and
+    /// passes if the script and its dependencies are installed.
     pub(crate) async fn validate(
         self,
         status: &Operation,
@@ -145,7 +145,7 @@ impl ReadOnlyCalls<'_> {
         Validated::Called { result, is_built_in }
     }
 
-    /// What would make the stop of a built-in agent fail, if it can tell.
+    /// Asks a built-in agent what would make its stop fail. Not every agent can find that out.
     pub(crate) async fn stop_blocker(
         self,
         status: &Operation,

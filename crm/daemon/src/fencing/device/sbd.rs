@@ -1,7 +1,7 @@
 //! `agent: fence_sbd`: fencing by a message on a shared disk. The target's `sbd` daemon reads it
 //! and stops its machine; a target that cannot read the disk is reset by its watchdog. The proof is
-//! having waited `msgwait` after the message was written. That holds only if the target's `sbd` runs,
-//! which [`check`] finds out in advance.
+//! having waited `msgwait` after the message was written. That holds only if the target's `sbd`
+//! runs, which [`check`] finds out in advance.
 //!
 //! The `sbd` program is run directly, with the agent's parameters. The agent itself reports success
 //! without that wait if an earlier message is still in the slot, and ignores whether `sbd` reached
@@ -44,7 +44,8 @@ pub(super) async fn power_off(
     }
 }
 
-/// Whether the target would act on a message. `false`: its slot already holds one that powers it off or resets it.
+/// Whether the target would act on a message. `false`: its slot already holds one that powers it
+/// off or resets it.
 pub(super) async fn check(
     request: &mut DeviceRequest<'_>,
     device: &FenceDevice,

@@ -107,7 +107,8 @@ impl Watchdog {
         }
         let device = match (open, self.left.as_ref().or(self.device.as_ref())) {
             (Some(device), _) => Ok(device),
-            // An earlier daemon left it armed, so open it just to disarm it.
+            // An earlier daemon left the watchdog armed. Open the device only in order to disarm
+            // it.
             (None, Some(path)) => OpenOptions::new().write(true).open(path),
             (None, None) => return,
         };

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 const TEST_FILE: &str = "reload-check";
 /// A busy disk completes a single write quickly now and then.
 const QUICK_WRITES: u32 = 3;
-/// How long the disk gets to become quick. It is half of the time that the whole check may take.
+/// How long to wait for the disk to become quick: half of the time that the whole check may take.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// How long a write may take if the node is to survive a reload. `None`: any time.
@@ -72,8 +72,8 @@ fn write_like_the_store(state: &Path) {
     let _ = std::fs::remove_file(file);
 }
 
-/// Whether several writes in a row take at most `limit`, before `patience` has passed. They run in
-/// a thread of their own, because one may take longer than that.
+/// Whether several writes in a row take at most `limit`, before `patience` has passed. The writes
+/// run in a separate thread, because a single write may outlast `patience`.
 fn becomes_quick(
     mut write: impl FnMut() + Send + 'static,
     limit: Duration,
