@@ -2,7 +2,7 @@
 //!
 //! A node with an armed watchdog runs groups only while it has a lease. When the lease lapses, the
 //! node stops them. If a group has not stopped within the stop margin S, the watchdog resets the
-//! machine. `planning/watchdog_proof.rs` has the conclusions that the other nodes draw.
+//! machine. `planning/voters/watchdog_proof.rs` has the conclusions that the other nodes draw.
 
 use crate::consensus::View;
 use crate::data::output::{Output, WatchdogDuty};

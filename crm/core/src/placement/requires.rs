@@ -1,6 +1,6 @@
 //! R38: a group stops when a group that it requires stops, moves, or restarts on another node.
 //!
-//! A node that has both groups restarts them in order by itself (`execution/order.rs`).
+//! A node that has both groups restarts them in order by itself (`execution/steps/group_order.rs`).
 
 use super::decision::{Decision, is_left_alone, leaves};
 use super::facts::Facts;

@@ -51,7 +51,7 @@ pub(crate) fn owner_is_proved_off(
     }
 
     // H36: silence is enough where the admin has allowed it. A node that could not commit the
-    // move takes the group without a record (`local_groups/unfenced_takeover.rs`). A record that no
+    // move takes the group without a record (`local_groups/unfenced_takeover/`). A record that no
     // other node has would outlive the silence, even if nothing came of it.
     let silent = view.peers().get(owner).is_some_and(|peer| {
         !peer.alive && (peer.heard.is_some() || view.env.startup_wait_is_over())
