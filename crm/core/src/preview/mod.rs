@@ -16,6 +16,7 @@ use crate::planning::Planner;
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::{SortedMap, SortedSet};
 use ideal_node::IdealNode;
+use reported_state::with_unseen_edits;
 use std::sync::Arc;
 
 /// The reachable nodes, and what they have done since the dry run began.
@@ -55,7 +56,8 @@ impl IdealCluster {
         reports: SortedMap<&NodeId, &Report>,
     ) -> IdealCluster {
         let nodes = reports.into_iter().map(|(id, report)| {
-            (id.clone(), IdealNode::new(id.clone(), report.clone(), record, cluster))
+            let report = with_unseen_edits(report, planner);
+            (id.clone(), IdealNode::new(id.clone(), report, record, cluster))
         });
         let mut ideal = IdealCluster {
             nodes: nodes.collect(),

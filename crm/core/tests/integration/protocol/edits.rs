@@ -4,6 +4,8 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once, settled};
 use crate::protocol::readiness::{checked, checking};
 use crm_core::data::command::{Command, Outcome};
+use crm_core::data::packet::Message;
+use crm_core::data::preview::{Impact, Scenario};
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 
@@ -145,6 +147,26 @@ fn r34_a_group_does_not_stay_down_for_the_maintenance_of_another() {
     apply(&mut lab, "b", 2, "device a b c | g@a:of=v h@b:of=w");
     lab.run(Span::secs(4));
     assert_eq!([lab.holders("x"), lab.holders("w")], [["a"], ["b"]], "{:#?}", lab.log);
+}
+
+#[test]
+fn i12_a_preview_names_the_restart_for_an_edit_that_the_owner_has_not_reported_yet() {
+    let mut lab = settled("device a b c | g@a:of=x h@b:of=y");
+    let coordinator = lab.coordinators().pop_first().expect("a coordinator");
+    let (group, edit) = match coordinator.as_str() {
+        "a" => ("h", "device a b c | g@a:of=x h@b:of=new"),
+        _ => ("g", "device a b c | g@a:of=new h@b:of=y"),
+    };
+    let maintain = |on| Command::Maintain { group: group.into(), on, lasts: None };
+    ask(&mut lab, "b", 1, maintain(true));
+    lab.run(Span::secs(1));
+
+    lab.loses = Some(|_, packet| matches!(packet.message, Message::Report(_)));
+    apply(&mut lab, "b", 2, edit);
+    lab.run(Span::millis(300));
+    let node = lab.machines[&coordinator.as_str().into()].node.clone().expect("a node");
+    let preview = node.dry_run(Scenario::Command(maintain(false)));
+    assert_eq!(Vec::from_iter(preview.groups.iter().map(|it| it.effect)), [Impact::Restarts]);
 }
 
 /// Groups `g` and `h` run mounts with the options `1` and `2`, and `g` is in maintenance.
