@@ -1,5 +1,6 @@
-//! The core through its public interface: protocol, placement and encoding.
+//! The core through its public interface: protocol, placement, edits and encoding.
 
+mod edit_enumeration;
 mod encoding;
 mod layers;
 mod managed_service;

@@ -18,6 +18,8 @@ use crm_core::{FenceResult, Input, Node, Order, Output, Start, WatchdogDuty};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+type Parse = fn(&str) -> Result<Cluster, String>;
+
 #[derive(Clone)]
 pub(crate) struct Machine {
     pub(crate) node: Option<Node>,
@@ -81,6 +83,9 @@ pub(crate) struct Sent {
 
 #[derive(Clone)]
 pub(crate) struct Lab {
+    parse: Parse,
+    /// The new agent calls, if the test plays the agents. `run` returns as soon as there is one.
+    pub(crate) calls_for_test: Option<Vec<(NodeId, Operation)>>,
     /// Everything that was sent but heartbeats, while `watching`.
     pub(crate) sent: Vec<Sent>,
     /// Sender, recipient and time of each heartbeat, while `watching`.
@@ -162,15 +167,25 @@ pub(crate) struct Lab {
 impl Lab {
     /// A cluster whose voters are all nodes already, as after the joins.
     pub(crate) fn new(config: &str) -> Lab {
-        Lab::with(config, true)
+        Lab::with(config, true, parse, None)
+    }
+
+    /// Like `new`, for a test that has its own kind of configuration and plays the agents.
+    pub(crate) fn with_own_agents(config: &str, parse: Parse) -> Lab {
+        Lab::with(config, true, parse, Some(Vec::new()))
     }
 
     /// A cluster that its first node has just founded; the others have empty disks.
     pub(crate) fn founded(config: &str) -> Lab {
-        Lab::with(config, false)
+        Lab::with(config, false, parse, None)
     }
 
-    fn with(config: &str, all: bool) -> Lab {
+    fn with(
+        config: &str,
+        all: bool,
+        parse: Parse,
+        calls_for_test: Option<Vec<(NodeId, Operation)>>,
+    ) -> Lab {
         let cluster = parse(config).expect("test configuration");
         let mut names: Vec<NodeId> = cluster.nodes.iter().map(|n| n.id.clone()).collect();
         names.extend(cluster.witness.iter().map(|_| NodeId::new(crm_core::model::WITNESS)));
@@ -181,6 +196,8 @@ impl Lab {
             record.old_voters.insert(name.clone(), store(i));
         }
         let mut lab = Lab {
+            parse,
+            calls_for_test,
             sent: vec![],
             beats: Vec::new(),
             watching: false,
@@ -273,7 +290,7 @@ impl Lab {
                 incarnation: machine.incarnation,
                 seed: machine.runs as u64,
                 stored: machine.disk.clone(),
-                parse,
+                parse: self.parse,
                 joining: machine.disk.record.is_none(),
                 watchdog_left_armed: machine.dog.is_some(),
                 first_since_boot: !std::mem::replace(&mut machine.daemon_ran, true),
@@ -369,6 +386,10 @@ impl Lab {
                 }
                 Output::Run(_) if self.hanging_calls.contains(name) => {}
                 Output::Run(op) => {
+                    if let Some(calls) = &mut self.calls_for_test {
+                        calls.push((name.clone(), *op));
+                        continue;
+                    }
                     self.told.insert(name.clone(), op.word.clone());
                     if self.watching && op.action == Action::Start {
                         let start = (name.clone(), op.group.to_string(), self.disks());
@@ -458,7 +479,7 @@ impl Lab {
         let end = self.now + span;
         // The test may have changed or replaced a node.
         self.machines.values_mut().for_each(Machine::update_deadline);
-        loop {
+        while self.calls_for_test.as_ref().is_none_or(Vec::is_empty) {
             let mut next = end;
             for machine in self.machines.values() {
                 if let Some(at) = machine.wakes_at() {

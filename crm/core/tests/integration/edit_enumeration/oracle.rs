@@ -1,0 +1,193 @@
+//! Judges a case by the manual. It sees the agents' calls, the answers to commands, the previews
+//! and the status, and shares no code with the core.
+
+use super::agents::Instance;
+use super::config::{Config, GROUPS};
+use super::things::{Entry, Things};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::preview::{Impact, Preview};
+use crm_core::data::status::Status;
+use std::collections::BTreeSet;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Fault {
+    /// A thing is started while it still runs (I1, R34).
+    RunsTwice,
+    /// No obstacle is left, but the groups do not run their configured resources and nothing else.
+    WaitNeverEnds,
+    /// The command that would remove the obstacle is refused.
+    RemedyIsRefused,
+    RefusalChangesSomething,
+    /// A working group stops, although the preview called it deferred (I12).
+    StopsThoughDeferred,
+    /// A working group stops, although the preview left it out or said that it keeps running.
+    StopsUnannounced,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Excuse {
+    /// Neither a name nor a parameter shows the move (AS7), and R34 leaves the old group out,
+    /// because a maintenance or a failed check postpones its edit.
+    HiddenMoveFromPostponedGroup,
+    /// The same, where the old group's edit is postponed because that group waits under R34.
+    HiddenMoveFromWaitingGroup,
+    /// limits.md: a preview holds "provided that every start and stop succeeds".
+    PreviewAssumesSuccess,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Finding {
+    Fault(Fault),
+    Excused(Excuse),
+}
+
+#[derive(Clone)]
+pub(super) struct Oracle {
+    things: &'static Things,
+    /// Every configuration that the cluster has accepted. The last is in force.
+    configs: Vec<Config>,
+    has_failed_stop: [bool; 2],
+    is_in_maintenance: [bool; 2],
+    step: Step,
+}
+
+/// What is known since the last command.
+#[derive(Clone, Default)]
+struct Step {
+    previewed: [Impact; 2],
+    /// What ran when the command was given.
+    ran: Vec<Entry>,
+    /// The group worked when the command was given, and nothing of it has stopped since.
+    works: [bool; 2],
+    is_refused: bool,
+    has_failed_call: bool,
+}
+
+impl Oracle {
+    pub(super) fn new(things: &'static Things) -> Oracle {
+        let configs = vec![Config::first()];
+        Oracle {
+            things,
+            configs,
+            has_failed_stop: [false; 2],
+            is_in_maintenance: [false; 2],
+            step: Step::default(),
+        }
+    }
+
+    pub(super) fn config(&self) -> Config {
+        *self.configs.last().expect("the first configuration")
+    }
+
+    pub(super) fn has_failed_stop(&self, group: usize) -> bool {
+        self.has_failed_stop[group]
+    }
+
+    pub(super) fn on_command(&mut self, preview: &Preview, running: &[Instance]) {
+        let previewed = GROUPS.map(|name| {
+            let change = preview.groups.iter().find(|it| it.group.as_str() == name);
+            change.map_or(Impact::KeepsRunning, |it| it.effect)
+        });
+        let works = [0, 1].map(|group| {
+            !self.has_failed_stop[group]
+                && self.configs.iter().any(|config| runs_exactly(config, group, running))
+        });
+        let ran = running.iter().map(|it| it.entry).collect();
+        self.step = Step { previewed, ran, works, ..Step::default() };
+    }
+
+    pub(super) fn on_accepted_edit(&mut self, config: Config) {
+        self.configs.push(config);
+    }
+
+    pub(super) fn on_maintenance(&mut self, group: usize, on: bool) {
+        self.is_in_maintenance[group] = on;
+    }
+
+    pub(super) fn on_refusal(&mut self) {
+        self.step.is_refused = true;
+    }
+
+    pub(super) fn on_failed_start(&mut self) {
+        self.step.has_failed_call = true;
+    }
+
+    pub(super) fn on_failed_stop(&mut self, group: usize) {
+        self.has_failed_stop[group] = true;
+        self.step.has_failed_call = true;
+    }
+
+    /// `other` is the entry by which the same thing runs already.
+    pub(super) fn judge_start(&self, started: Entry, other: Option<Entry>) -> Option<Finding> {
+        let Some(other) = other else {
+            return self.step.is_refused.then_some(Finding::Fault(Fault::RefusalChangesSomething));
+        };
+        let excuse = self.excuse_for_move(other, started);
+        Some(excuse.map_or(Finding::Fault(Fault::RunsTwice), Finding::Excused))
+    }
+
+    /// R34 leaves a group out only if its edit is postponed, it replaces resources of the agent,
+    /// and nothing shows that one of them moves.
+    fn excuse_for_move(&self, old: Entry, new: Entry) -> Option<Excuse> {
+        let (config, ran) = (self.config(), &self.step.ran);
+        let gains = || config.entries_of(old.group).filter(|it| !ran.contains(it));
+        let replaces = gains().any(|it| it.agent(self.things) == old.agent(self.things));
+        if old.group == new.group || !replaces || self.is_recognisable(old, new) {
+            return None;
+        }
+
+        if self.is_in_maintenance[old.group] || config.typo_in == Some(old.group) {
+            return Some(Excuse::HiddenMoveFromPostponedGroup);
+        }
+        let is_visible_move = |gained: Entry| {
+            let mut written = self.configs.iter().flat_map(|it| it.entries_of(new.group));
+            written.any(|it| it.thing == gained.thing && self.is_recognisable(it, gained))
+        };
+        let waits = gains().any(is_visible_move) || self.has_gained_by_earlier_edit(old.group);
+        waits.then_some(Excuse::HiddenMoveFromWaitingGroup)
+    }
+
+    /// Whether an earlier edit has moved a thing to this group, which waits since then (R34).
+    fn has_gained_by_earlier_edit(&self, group: usize) -> bool {
+        let [first, earlier, _, ..] = self.configs.as_slice() else { return false };
+        earlier.entries_of(group).any(|it| first.entries_of(group).all(|old| old.thing != it.thing))
+    }
+
+    /// Whether the text shows that two entries of one thing may be the same.
+    fn is_recognisable(&self, old: Entry, new: Entry) -> bool {
+        old.is_renamed == new.is_renamed
+            || old.is_changed == new.is_changed
+            || self.things[old.thing].is_recognisable
+    }
+
+    /// Judges the beginning of a stop of something that this group runs.
+    pub(super) fn judge_stop(&mut self, group: usize) -> Option<Finding> {
+        let worked = std::mem::take(&mut self.step.works[group]);
+        Some(match self.step.previewed[group] {
+            _ if self.step.is_refused => Finding::Fault(Fault::RefusalChangesSomething),
+            _ if !worked => return None,
+            Impact::Restarts | Impact::Moves | Impact::Stops => return None,
+            _ if self.step.has_failed_call => Finding::Excused(Excuse::PreviewAssumesSuccess),
+            Impact::Deferred => Finding::Fault(Fault::StopsThoughDeferred),
+            _ => Finding::Fault(Fault::StopsUnannounced),
+        })
+    }
+
+    /// Whether each group runs its configured resources and nothing else, and the status agrees.
+    pub(super) fn is_finished(&self, running: &[Instance], status: &Status) -> bool {
+        let config = self.config();
+        let listed = status.groups.iter().map(|it| it.id.as_str());
+        running.len() == config.entries().count()
+            && config.groups().all(|group| runs_exactly(&config, group, running))
+            && listed.eq(config.groups().map(|it| GROUPS[it]))
+            && status.groups.iter().all(|it| it.phase == GroupPhase::Running && !it.change_waits)
+    }
+}
+
+/// Whether one node runs the group as this configuration defines it.
+fn runs_exactly(config: &Config, group: usize, running: &[Instance]) -> bool {
+    let own = || running.iter().filter(|it| it.entry.group == group);
+    let nodes = BTreeSet::from_iter(own().map(|it| &it.node));
+    let entries = BTreeSet::from_iter(own().map(|it| it.entry));
+    nodes.len() == 1 && entries.into_iter().eq(config.entries_of(group))
+}
