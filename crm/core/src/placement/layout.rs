@@ -202,9 +202,16 @@ impl Draft<'_, '_> {
             has_bad_copy: groups.iter().any(|group| facts.bad_copy(*group, node).is_some()),
             unmet_needs: not_failed().flat_map(|group| lacking_needs(facts, group, node)).count(),
             with_retries: Reverse(groups.len()),
-            meets_avoided: avoided.any(|other| self.layout.node(*other) == Some(node)),
+            meets_avoided: avoided.any(|other| self.is_or_will_be_on(*other, node)),
             is_new: states().all(|state| state.owned_by() != Some(node)),
         }
+    }
+
+    /// A group that waits to join its base may end up on either node.
+    fn is_or_will_be_on(&self, group: GroupIndex, node: NodeIndex) -> bool {
+        let Some(own) = self.layout.node(group) else { return false };
+        let mut bases = self.scope.facts.groups[group].bases.iter();
+        own == node || bases.any(|base| self.layout.node(*base) == Some(node))
     }
 
     /// The absent node that a unit without any grant so far waits for: one that it prefers over the
