@@ -9,6 +9,7 @@ use crm_core::data::preview::Scenario;
 use crm_core::data::status::NodeState;
 use crm_tests::namespaces::{Laboratory, Options, crm_program};
 use serde_json::{Value, json};
+use std::path::Path;
 use std::time::Duration;
 
 const DB: &str = "10.77.0.103";
@@ -254,4 +255,35 @@ services:
     }
     lab.beats("alpha", 20);
     assert_eq!(pids(&lab, "alpha", "tail"), good, "{}", lab.logs());
+}
+
+#[test]
+fn r34_the_failed_stop_of_a_removed_service_is_named_and_holds_up_only_its_node() {
+    let mut lab = Laboratory::with_software(TWO, Path::new("/bin/false"), None);
+    let groups = format!("  web: {{prefer: alpha, resources: [vip: {WEB}/24]}}\n");
+    let without = patient(&with_device(&lab, &groups));
+    lab.found(&format!("{without}services:\n  old: {{kind: everywhere, agent: lsb:mailer}}\n"));
+    let runs = |node: &str| lab.node(node).run("test", &["-e", "/run/lock/mailer.runs"]).code == 0;
+    lab.wait("it runs everywhere", LIMIT, |_| runs("alpha") && runs("beta"));
+    let alpha = lab.node("alpha");
+
+    alpha
+        .script("sed -i '2i [ $1 = stop ] && [ -e /run/lock/stuck ] && exit 1' $OPT/init.d/mailer");
+    alpha.script("touch /run/lock/stuck");
+    std::fs::write(alpha.etc("cluster.yaml"), without).expect("an edit");
+    let applied = alpha.run("crm", &["apply", "--yes", "--wait"]);
+    assert!(applied.stderr.contains("the stop of service old failed on alpha"), "{applied:?}");
+    lab.wait("only alpha still has it", LIMIT, |_| {
+        alpha.status().rollouts.values().any(|it| it.outdated == ["alpha".into()])
+    });
+    let status = lab.node("beta").run("crm", &["status"]).stdout;
+    assert!(
+        status.contains("stop failed on alpha") && status.contains("crm clear old"),
+        "{status}"
+    );
+
+    alpha.script("rm /run/lock/stuck");
+    alpha.crm(&["clear", "old"]);
+    lab.wait("the change has ended", LIMIT, |_| alpha.status().rollouts.is_empty());
+    assert!(!runs("alpha"), "{}", lab.logs());
 }

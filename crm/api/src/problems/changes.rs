@@ -21,6 +21,12 @@ pub(super) fn problems(status: &Status) -> impl Iterator<Item = ClusterProblem> 
             nodes: rollout.outdated.clone(),
             waits_for: rollout.waits_for.clone(),
         });
+        if let Some((node, why)) = rollout.waits_for.as_ref().zip(rollout.failed_stop.as_ref()) {
+            let why = formatting::clause(why, WHY_CHARS);
+            return problem
+                .why(format!("its stop failed on {node}: {why}"))
+                .next(format!("stop it by hand on {node}, then run `crm clear {id}`"));
+        }
         match (&rollout.waits_for, &rollout.refusal) {
             (Some(node), Some(refusal)) => refused(problem, node, refusal),
             (None, _) => problem.why("the change is rolled out one node at a time"),

@@ -52,6 +52,12 @@ fn judge(status: &Status, cluster: &Cluster, committed: Stamp) -> Progress {
         if let Some((node, why)) = rollout.waits_for.as_ref().zip(rollout.refusal.as_ref()) {
             return Progress::Failed(format!("the change of {id} waits on {node}: {why}"));
         }
+        if let Some((node, why)) = rollout.waits_for.as_ref().zip(rollout.failed_stop.as_ref()) {
+            return Progress::Failed(format!(
+                "the stop of service {id} failed on {node}: {why}; stop it by hand there, then \
+                 run `crm clear {id}`"
+            ));
+        }
         if let Some((node, why)) = rollout.waits_for.as_ref().zip(rollout.failure.as_ref()) {
             return Progress::Failed(format!(
                 "service {id} keeps its earlier definition on {node}, because the new one finds no role: {why}"

@@ -30,6 +30,11 @@ pub(crate) fn clear(
     next.failures.retain(|_, nodes| !nodes.is_empty());
     out.push(Effect::ResetRetries(group.cloned()));
 
+    // The stop of a removed or renamed service may have failed.
+    let changed = next.rollouts.keys().filter(|id| group.is_none_or(|wanted| wanted == *id));
+    let changed = changed.filter(|id| !next.ledgers.contains_key(&id.as_str().into()));
+    let outgoing = Vec::from_iter(changed.flat_map(|id| next.earlier_names(id)).cloned());
+
     if view.all_understand(KNOWS_FORGET) {
         let named = cluster.groups.iter().map(|spec| &spec.id);
         let named = named.filter(|id| group.is_none_or(|wanted| wanted == *id));
@@ -41,14 +46,16 @@ pub(crate) fn clear(
         let services = cluster.everywhere.iter().map(|service| &service.id);
         let services = services.filter(|id| group.is_none_or(|wanted| wanted == *id));
         next.intents.forget.extend(services.cloned());
+        next.intents.forget.extend(outgoing.iter().cloned());
     }
 
     let and = group.and_then(|group| end_migration(next, cluster, group, node)).unwrap_or_default();
 
-    match group.and_then(|name| cluster.everywhere_service(name.as_str())) {
-        Some(service) => {
-            format!("service {} is tried again wherever it has failed", service.id)
-        }
+    let is_service = |name: &&GroupId| {
+        cluster.everywhere_service(name.as_str()).is_some() || !outgoing.is_empty()
+    };
+    match group.filter(is_service) {
+        Some(name) => format!("service {name} is tried again wherever it has failed"),
         None => format!("{cleared} failures cleared{and}"),
     }
 }

@@ -506,6 +506,13 @@ impl Record {
         self.rollouts.get(service)?.earlier.get(node).map(Arc::as_ref)
     }
 
+    /// The names under which nodes may still run an earlier definition of this service. They differ
+    /// from its own after a rename.
+    pub(crate) fn earlier_names(&self, service: &GroupId) -> impl Iterator<Item = &GroupId> {
+        let rollout = self.rollouts.get(service).into_iter();
+        rollout.flat_map(|rollout| rollout.earlier.values()).map(|earlier| &earlier.id)
+    }
+
     /// The nodes on which a service may still run by an earlier definition. A primary counts until it
     /// has stopped, although it has been given the new one.
     pub(crate) fn outdated_nodes(&self, service: &GroupId) -> SortedSet<&NodeId> {

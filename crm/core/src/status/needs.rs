@@ -1,6 +1,7 @@
 //! The named checks and the everywhere services in the status.
 
 use super::Snapshot;
+use crate::data::packet::GroupPhase;
 use crate::data::status::{NeedReport, NeedState, NeedStatus, Reason, RolloutStatus, UnmetNeed};
 use crate::model::Group;
 use crate::types::id::{GroupId, NodeId};
@@ -28,7 +29,10 @@ impl Snapshot<'_> {
             let waits_for = self.planner.runs().rollout_waits_for(id);
             let report = waits_for.as_ref().and_then(|node| self.local.report_of(self.view, node));
             let refusal = report.and_then(|report| report.refused_restart(id)).cloned();
-            (id.clone(), RolloutStatus { outdated, waits_for, refusal, failure: None })
+            let need = report.and_then(|report| report.needs.get(id.as_str()));
+            let stuck = need.filter(|need| need.phase == Some(GroupPhase::StopFailed));
+            let failed_stop = stuck.map(|need| need.reason.clone());
+            (id.clone(), RolloutStatus { outdated, waits_for, refusal, failure: None, failed_stop })
         });
         statuses.chain(self.role_changes.rollouts(self.view)).collect()
     }

@@ -132,6 +132,8 @@ pub struct RolloutStatus {
     pub refusal: Option<String>,
     /// Why the new definition of an observed service finds no role on that node.
     pub failure: Option<String>,
+    /// Why the stop of the earlier definition has failed on that node.
+    pub failed_stop: Option<String>,
 }
 
 impl Status {

@@ -199,13 +199,16 @@ pub(super) fn answer_cleared(view: View<'_>, next: &mut Record) {
         has_applied(&view.env.id) && followers.all(|(node, _)| has_applied(node))
     };
 
+    let outgoing = next.rollouts.keys().flat_map(|id| next.earlier_names(id));
+    let outgoing = SortedSet::from_iter(outgoing.filter(|id| next.owner(id).is_none()).cloned());
+
     let Record { intents, grants, .. } = next;
     intents.forget.retain(|group| {
         let is_recorded = current.intents.forget.contains(group);
         let cluster = view.env.config.as_ref();
         let is_everywhere =
             cluster.is_some_and(|cluster| cluster.everywhere_service(group.as_str()).is_some());
-        let is_done = if is_everywhere {
+        let is_done = if is_everywhere || outgoing.contains(group) {
             is_recorded && all_have_applied()
         } else {
             grants.get(group).is_none_or(|grant| is_recorded && has_applied(&grant.owner))

@@ -248,6 +248,13 @@ fn next_node(
     let (outdated, updated): (Vec<_>, Vec<_>) =
         states.iter().partition(|(node, _)| next.earlier_definition(id, node).is_some());
 
+    // Each node stops a removed service by itself, so a failed stop holds no other node up.
+    if cluster.service_group(id).is_none() && next.owner(id).is_none() {
+        for (node, _) in outdated.iter().filter(|(_, state)| **state == CopyState::Stopped) {
+            update_node(next, id, node);
+        }
+    }
+
     for (node, state) in &updated {
         if wanted.contains(node) && **state != CopyState::Healthy {
             return Err((*node).clone());
