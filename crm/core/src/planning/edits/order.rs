@@ -51,11 +51,10 @@ pub(super) enum Cause {
 }
 
 /// The groups that lose and gain resources which may be the same thing, for one cause.
-struct Exchange<'a> {
+struct Exchange {
     cause: Cause,
     losers: SortedSet<GroupId>,
-    /// Each with whether it has to wait.
-    gainers: SortedMap<&'a GroupId, bool>,
+    gainers: SortedSet<GroupId>,
 }
 
 pub(super) fn order_of_edit(
@@ -84,11 +83,7 @@ fn causes_of(resource: &Resource) -> Vec<Cause> {
     kinds_of(resource).chain([Cause::SameName { agent, name }]).collect()
 }
 
-fn exchanges<'a>(
-    before: &'a Cluster,
-    after: &'a Cluster,
-    unfinished: &Unfinished<'_>,
-) -> Vec<Exchange<'a>> {
+fn exchanges(before: &Cluster, after: &Cluster, unfinished: &Unfinished<'_>) -> Vec<Exchange> {
     let mut losers: SortedMap<Cause, SortedSet<GroupId>> = SortedMap::new();
     for (id, old) in unfinished.retired {
         for cause in left(old, after.group(id)).flat_map(causes_of) {
@@ -96,16 +91,13 @@ fn exchanges<'a>(
         }
     }
 
-    let mut gainers: SortedMap<Cause, SortedMap<&GroupId, bool>> = SortedMap::new();
+    let mut gainers: SortedMap<Cause, SortedSet<GroupId>> = SortedMap::new();
     for new in &after.groups {
-        for resource in left(new, before.group(&new.id)) {
-            // If the group gets back what it has not stopped yet, no other one has started that.
-            let earlier = unfinished.retired_before.get(&new.id);
-            let mut not_stopped = earlier.into_iter().flat_map(|old| &old.resources);
-            let waits = !not_stopped.any(|old| old.is_same_thing(resource));
-            for cause in causes_of(resource).into_iter().filter(|it| losers.contains_key(it)) {
-                *gainers.entry(cause).or_default().entry(&new.id).or_default() |= waits;
-            }
+        // A group gains nothing by getting back a resource that it has not stopped yet.
+        let earlier = unfinished.retired_before.get(&new.id).map_or(&[][..], |old| &old.resources);
+        let is_gained = |it: &&Resource| !earlier.iter().any(|old| old.is_same_thing(it));
+        for cause in left(new, before.group(&new.id)).filter(is_gained).flat_map(causes_of) {
+            gainers.entry(cause).or_default().insert(new.id.clone());
         }
     }
 
@@ -115,13 +107,12 @@ fn exchanges<'a>(
     exchanges.collect()
 }
 
-impl Exchange<'_> {
+impl Exchange {
     fn waits(&self, before: &Cluster, after: &Cluster, unfinished: &Unfinished<'_>) -> Vec<Wait> {
         let Exchange { cause, losers, gainers } = self;
-        let waiting = gainers.iter().filter(|(_, waits)| **waits).map(|(id, _)| (*id).clone());
         let (both, only_gain): (SortedSet<_>, SortedSet<_>) =
-            waiting.partition(|id| losers.contains(id));
-        let only_lose = losers.iter().filter(|id| !gainers.contains_key(id)).cloned();
+            gainers.iter().cloned().partition(|id| losers.contains(id));
+        let only_lose = losers.difference(&both).cloned();
         let (lose_later, lose_now): (SortedSet<_>, SortedSet<_>) =
             only_lose.partition(|id| self.replaces_later(id, after, unfinished));
 
