@@ -83,7 +83,8 @@ quick_unit_tests() {
 }
 
 # Every state of two groups on two nodes, under every command.
-placement_enumeration() { cargo test --test integration -- two_groups_on_two_nodes; }
+# And a sample of the edits of two groups and three resources.
+enumerations() { cargo test --test integration -- two_groups_on_two_nodes a_sample_of_edits; }
 
 unit() {
     unit_packages
@@ -113,7 +114,7 @@ simulation() {
 long() {
     local operator
     simulator --time 300
-    cargo test --profile campaign -p crm-core --test integration -- --ignored --nocapture --test-threads=1 placement_enumeration::
+    cargo test --profile campaign -p crm-core --test integration -- --ignored --nocapture --test-threads=1 placement_enumeration:: edit_enumeration::
     # 100,000 steps
     for operator in operator requires replicated postgresql proxy; do
         simulator --directed "random-$operator" --from "${CRM_SEED:-97000}" --seeds 200
@@ -161,7 +162,7 @@ outer_releases=("${releases[0]}" "${releases[-1]}")
 lints_and_outer_releases() {
     local release
     source_lints
-    placement_enumeration
+    enumerations
     has_history || return 0
     for release in "${outer_releases[@]}"; do tests/released "$release"; done
 }

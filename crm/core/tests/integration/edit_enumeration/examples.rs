@@ -1,10 +1,10 @@
 //! Rare cases that a sample can miss. In each, an earlier edit still waits.
 
 use super::cases::{Obstacle, Situation};
-use super::config::Fate::{Changed, Kept, MovedAndChanged, MovedChangedAndRenamed, Removed};
+use super::config::Fate::{Changed, Kept, MovedChangedAndRenamed, Removed};
 use super::config::{Edit, Layout};
 use super::play;
-use super::things::{DIFFERENT_AGENTS, SERVERS, Things};
+use super::things::{SERVERS, Things};
 use super::world::World;
 
 #[track_caller]
@@ -31,16 +31,4 @@ fn a_move_out_of_a_maintenance_is_awaited_although_the_edit_undoes_a_waiting_cha
 #[test]
 fn a_move_out_of_a_failing_edit_is_awaited_although_the_edit_undoes_a_waiting_change() {
     assert_passes((&SERVERS, ["a", "b"]), (Obstacle::FailedChecks, 0), UNDO_AND_MOVE);
-}
-
-#[test]
-fn a_resource_that_an_edit_has_yet_to_stop_is_no_second_copy_of_its_next_group() {
-    let edits = [[Kept, Kept, Removed], [Kept, Kept, MovedAndChanged]];
-    assert_passes((&DIFFERENT_AGENTS, ["a", "b"]), (Obstacle::FailedChecks, 1), edits);
-}
-
-#[test]
-fn a_deleted_group_does_not_stop_a_resource_that_it_only_waited_for() {
-    let edits = [[Kept, Kept, MovedAndChanged], [Removed; 3]];
-    assert_passes((&DIFFERENT_AGENTS, ["a", "a"]), (Obstacle::FailedChecks, 1), edits);
 }

@@ -33,6 +33,9 @@ pub(super) enum Excuse {
     HiddenMoveFromWaitingGroup,
     /// limits.md: a preview holds "provided that every start and stop succeeds".
     PreviewAssumesSuccess,
+    /// limits.md: a moved and changed resource whose agent has no claims may be stopped by its new
+    /// group, which takes it for a copy of its own.
+    StopByNewGroup,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -160,14 +163,20 @@ impl Oracle {
             || self.things[old.thing].is_recognisable
     }
 
-    /// Judges the beginning of a stop of something that this group runs.
-    pub(super) fn judge_stop(&mut self, group: usize) -> Option<Finding> {
+    /// Judges the beginning of a stop of what runs by this entry. `caller` is the group for which
+    /// the agent is called.
+    pub(super) fn judge_stop(&mut self, stopped: Entry, caller: &str) -> Option<Finding> {
+        let group = stopped.group;
+        let has_claims = !stopped.agent(self.things).starts_with("ocf:");
         let worked = std::mem::take(&mut self.step.works[group]);
         Some(match self.step.previewed[group] {
             _ if self.step.is_refused => Finding::Fault(Fault::RefusalChangesSomething),
             _ if !worked => return None,
             Impact::Restarts | Impact::Moves | Impact::Stops => return None,
             _ if self.step.has_failed_call => Finding::Excused(Excuse::PreviewAssumesSuccess),
+            Impact::Deferred if !has_claims && caller != GROUPS[group] => {
+                Finding::Excused(Excuse::StopByNewGroup)
+            }
             Impact::Deferred => Finding::Fault(Fault::StopsThoughDeferred),
             _ => Finding::Fault(Fault::StopsUnannounced),
         })

@@ -238,7 +238,7 @@ impl World {
                         call.group, call.resource
                     ),
                 });
-                let finding = self.oracle.judge_stop(instance.entry.group);
+                let finding = self.oracle.judge_stop(instance.entry, call.group.as_str());
                 self.note(finding);
                 stops = Some(instance);
             }
@@ -248,7 +248,7 @@ impl World {
             }
             Effect::FailsToStop(instance) => {
                 self.tell(format!("{} fails to stop {}", call.group, self.label(&instance)));
-                let finding = self.oracle.judge_stop(instance.entry.group);
+                let finding = self.oracle.judge_stop(instance.entry, call.group.as_str());
                 self.note(finding);
                 self.oracle.on_failed_stop(instance.entry.group);
             }
