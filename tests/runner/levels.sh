@@ -34,7 +34,7 @@ scripts() {
 
 # rustfmt leaves long comments and strings alone. Lower the limit when the count has fallen.
 long_lines() {
-    local count limit=2576
+    local count limit=2400
     count=$(LC_ALL=C grep -rE --include='*.rs' --exclude-dir=.cache '^.{101,}' crm drbd resource-agents tests | wc -l)
     [ "$count" -le "$limit" ] || die "$count lines of Rust exceed 100 columns, and the limit is $limit; break the new ones"
 }

@@ -150,7 +150,7 @@ impl View<'_> {
 
     /// The peers that receive nothing from this node, and so are about to fence it in a tie. If
     /// this node has the first turn, it counts those peers as lost and uses that turn, as after a
-    /// cut link.
+    /// cut link (R28).
     pub(crate) fn peers_to_cut_off(self) -> Vec<NodeId> {
         let (Some(record), Some(cluster)) = (self.record(), self.env.config.as_ref()) else {
             return Vec::new();
