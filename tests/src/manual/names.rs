@@ -10,6 +10,19 @@ fn metrics(text: &str, quote: char) -> SortedSet<String> {
     quoted.filter(is_name).map(str::to_owned).collect()
 }
 
+/// The names that the fields in these lines of a struct have in JSON.
+fn json_names<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let (mut names, mut renamed) = (Vec::new(), None);
+    for line in lines.map(str::trim) {
+        if let Some(rest) = line.strip_prefix("#[serde(rename = \"") {
+            renamed = rest.split('"').next();
+        } else if let Some(field) = line.strip_prefix("pub ") {
+            names.extend(renamed.take().or(field.split(':').next()));
+        }
+    }
+    names
+}
+
 #[test]
 fn the_reference_lists_exactly_the_metrics_that_are_served() {
     let product = files("crm/web/src", "rs").into_iter().filter(|file| !file.ends_with("tests.rs"));
@@ -27,9 +40,8 @@ fn the_reference_names_every_field_of_the_status() {
         ["Status", "NodeStatus", "LinkStatus", "GroupStatus", "ResourceStatus", "ServiceStatus"]
     {
         let (_, rest) = code.split_once(&format!("pub struct {name} {{")).expect(name);
-        let body = rest.lines().take_while(|line| *line != "}");
-        let fields = body.filter_map(|line| line.trim().strip_prefix("pub ")?.split(':').next());
-        let unnamed = fields.filter(|field| !page.contains(&format!("`{field}`")));
+        let fields = json_names(rest.lines().take_while(|line| *line != "}"));
+        let unnamed = fields.iter().filter(|field| !page.contains(&format!("`{field}`")));
         missing.extend(unnamed.map(|field| format!("{name}.{field}")));
     }
     assert!(missing.is_empty(), "{missing:#?}");
