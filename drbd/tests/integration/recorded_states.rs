@@ -57,7 +57,11 @@ fn assert_same_state(found: &Resource, expected: &Resource, what: &str) {
         "{what}"
     );
 
-    let (found, expected) = (&found.peers["peer"], &expected.peers["peer"]);
+    // `events2` omits a connection that was cut.
+    let Some(peer) = found.peers.get("peer") else {
+        return assert!(found.stands_alone(), "{what}");
+    };
+    let (found, expected) = (peer, &expected.peers["peer"]);
     assert_eq!(found.connection, expected.connection, "{what}");
     assert_eq!(found.role, expected.role, "{what}");
     assert_eq!(found.volumes[&0].disk, expected.volumes[&0].disk, "{what}");
