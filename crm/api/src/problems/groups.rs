@@ -294,6 +294,7 @@ fn blocked(group: &GroupStatus, on: &str, status: &Status) -> Finding {
     why.extend(failure.map(|(_, cause)| format!("; {cause}")));
     why.extend(unprotected(on, status));
     let then = match group.stopped_by_operator || status.cluster_stopped {
+        _ if group.removed => "GROUP is gone",
         true => "GROUP stays stopped until `crm start`",
         false => "the cluster starts GROUP again",
     };

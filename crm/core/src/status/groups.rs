@@ -29,6 +29,26 @@ pub(super) fn doubt_stopped_groups(status: &mut Status) {
     status.groups = groups;
 }
 
+/// A removed group is listed while only an operator can make it stop.
+fn left_behind(group: GroupStatus, record: &Record) -> Option<GroupStatus> {
+    let owner = group.owner.as_ref()?;
+    let has_failed_stop = group.failure_details.get(owner).is_some_and(|it| it.stop_failed);
+    let note = if record.intents.maintenance.is_some() {
+        "it is no longer configured, and stops when the maintenance ends"
+    } else if has_failed_stop {
+        "it is no longer configured"
+    } else {
+        return None;
+    };
+
+    let mut reasons = vec![Reason::Other { text: note.to_owned() }];
+    if group.phase == GroupPhase::StopFailed {
+        reasons.extend(group.reasons.0.last().cloned());
+    }
+    let (reasons, readiness) = (Reasons(reasons), SortedMap::new());
+    Some(GroupStatus { reason: reasons.to_string(), reasons, readiness, removed: true, ..group })
+}
+
 impl Snapshot<'_> {
     pub(super) fn group_statuses(&self, now: Time) -> Vec<GroupStatus> {
         let (Some(cluster), Some(record)) = (&self.view.env.config, self.view.record()) else {
@@ -37,17 +57,8 @@ impl Snapshot<'_> {
         let leftovers = Leftovers::default();
         let status_of = |spec: &Group| self.group_status(spec, record, &leftovers, now);
 
-        let removed = record.retired.values().filter(|spec| {
-            record.intents.maintenance.is_some()
-                && record.owner(&spec.id).is_some()
-                && cluster.group(&spec.id).is_none()
-        });
-        let removed = removed.map(|spec| {
-            let reason =
-                "it is no longer configured, and stops when the maintenance ends".to_owned();
-            let reasons = Reasons(vec![Reason::Other { text: reason.clone() }]);
-            GroupStatus { reason, reasons, readiness: SortedMap::new(), ..status_of(spec) }
-        });
+        let removed = record.retired.values().filter(|spec| cluster.group(&spec.id).is_none());
+        let removed = removed.filter_map(|spec| left_behind(status_of(spec), record));
         cluster.groups.iter().map(status_of).chain(removed).collect()
     }
 
@@ -147,6 +158,7 @@ impl Snapshot<'_> {
             readiness: self.readiness_of(spec, record, owner.as_ref()),
             move_fault: of_owner.as_ref().and_then(|report| report.move_fault.clone()),
             takeover: self.takeover_time(spec, record),
+            removed: false,
             in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),
             id: id.clone(),
             ending: grant.is_some_and(|grant| grant.state == GrantState::Ending),
@@ -310,7 +322,9 @@ impl Snapshot<'_> {
     fn after_failed_stop(&self, group: &GroupId, owner: &NodeId, record: &Record) -> Reason {
         let device = self.view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(owner));
         let cluster = self.view.env.config.as_ref();
-        let helps = cluster.is_some_and(|it| others_could_take_over(self.view, record, it, owner));
+        let helps = cluster.is_some_and(|it| {
+            it.group(group).is_some() && others_could_take_over(self.view, record, it, owner)
+        });
         if !record.intents.in_maintenance(group) && device && helps {
             return Reason::OwnerIsFenced { node: owner.clone() };
         }

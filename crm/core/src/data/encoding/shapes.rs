@@ -172,6 +172,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Record", "", 26, 8),
     ("Handover", "", 2, 7),
     ("RolloutStatus", "", 4, 8),
+    ("GroupStatus", "", 34, 8),
     ("Report", "", 15, 7),
     ("Report", "", 17, 8),
     ("GroupReport", "", 17, 7),

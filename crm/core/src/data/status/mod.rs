@@ -417,6 +417,9 @@ pub struct GroupStatus {
     /// Only for a group with `early_takeover` whose owner is reachable.
     #[serde(default)]
     pub takeover: Option<TakeoverTime>,
+    /// It is no longer configured, but a maintenance or a failed stop has left it on its owner.
+    #[serde(default)]
+    pub removed: bool,
 }
 
 /// A change of a group's placement.

@@ -3,7 +3,8 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once};
 use crm_core::data::command::{Command, Outcome};
-use crm_core::data::packet::Message;
+use crm_core::data::packet::{GroupPhase, Message};
+use crm_core::data::status::Reason;
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 
@@ -106,6 +107,11 @@ fn r21_a_failed_stop_of_a_dropped_group_can_be_cleared() {
         let told =
             lab.log.iter().any(|line| line.contains("failure-counted: group g failed on node c"));
         assert!(told, "{}", lab.log.join("\n"));
+        let status = lab.status(lab.coordinators().first().expect("a coordinator"));
+        let listed = status.groups.iter().find(|it| it.id.as_str() == "g").expect("g is listed");
+        assert!(listed.removed && listed.phase == GroupPhase::StopFailed, "{listed:?}");
+        assert!(matches!(listed.reasons.0.last(), Some(Reason::StopByHand { .. })), "{listed:?}");
+
         lab.stop_fails = None;
         if back {
             apply(&mut lab, "b", 2, "device a b c | g@a web@a");
