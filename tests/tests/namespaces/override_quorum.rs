@@ -129,6 +129,10 @@ fn h35_the_overridden_side_stops_when_the_network_heals_and_can_join_again() {
 #[test]
 fn h35_the_stopped_side_says_how_to_take_over_when_the_serving_side_dies() {
     let (lab, _) = after_a_divergence();
+    // One heartbeat shows it to alpha, which serves the same group. beta needs gamma's record.
+    lab.wait("beta knows of the divergence too", LIMIT, |lab| {
+        lab.node("beta").run("crm", &["status", "--json"]).stdout.contains("histories-diverged")
+    });
     lab.power_off("gamma");
     for name in ["alpha", "beta"] {
         lab.wait("the status names the command", LIMIT, |lab| {
@@ -137,6 +141,15 @@ fn h35_the_stopped_side_says_how_to_take_over_when_the_serving_side_dies() {
     }
     assert!(!lab.node("alpha").has_address(WEB));
 
+    // R20: each refuses until the other's heartbeat says that it has lost gamma too.
+    for name in ["alpha", "beta"] {
+        lab.wait("gamma is lost", LIMIT, |lab| {
+            lab.node(name).status().nodes.iter().any(|it| it.state == NodeState::Lost)
+        });
+    }
+    for name in ["alpha", "beta"] {
+        lab.beats(name, 3);
+    }
     let words = ["confirm-dead", "gamma", "--i-am-certain", "gamma", "--ignore-device"];
     let codes = ["alpha", "beta"].map(|name| lab.node(name).run("crm", &words).code);
     assert_eq!(codes, [5, 0], "{}", lab.logs());
