@@ -204,33 +204,3 @@ fn a_logical_slot_survives_two_changes_of_roles_or_is_warned_of() {
         }
     });
 }
-
-#[test]
-#[ignore = "needs postgresql: tests/run namespaces"]
-fn slots_of_other_tools_are_named_after_a_change_of_roles_until_they_are_moved() {
-    isolated(|directory| {
-        let pair = Pair::new(directory);
-        let node = |name, primary| pair.node(name, primary).with("role_peers", "a=x b=y");
-        let is_named = |name, primary| {
-            let seen = node(name, primary).run("status").ok();
-            seen.lines.iter().any(|line| line.contains("slots barman"))
-        };
-        let create = "SELECT pg_create_physical_replication_slot('barman', true)";
-        let drop = "SELECT pg_drop_replication_slot('barman')";
-        pair.sql("a", create);
-        assert!(!is_named("a", "a") && !is_named("b", "a"));
-
-        node("a", "a").run("demote").ok();
-        node("b", "b").run("promote").ok();
-        assert!(is_named("b", "b"), "the new primary lacks it");
-        node("a", "b").run("start").ok();
-        pair.streams("a", "b");
-        wait_for("a warning of the old primary", || is_named("a", "b"));
-
-        pair.sql("a", drop);
-        pair.sql("b", create);
-        assert!(!is_named("a", "b") && !is_named("b", "b"));
-        pair.sql("b", drop);
-        assert!(!is_named("b", "b"), "it was dropped on purpose");
-    });
-}

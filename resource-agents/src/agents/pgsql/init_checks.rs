@@ -13,7 +13,7 @@ use super::rejoin::new_copy;
 use super::replication::upstream::Upstream;
 use super::replication::{logical_slots, standby_limits};
 use super::server::launch::Launch;
-use super::server::{settings, takeover};
+use super::server::{programs, settings, takeover};
 use super::{Instance, managed_settings};
 use crate::contract::{Call, Failure, Outcome};
 
@@ -100,6 +100,7 @@ pub(super) fn inspect(call: &Call, instance: &Instance) -> Outcome {
         remotes(call, instance).filter(Upstream::listens).filter_map(|one| one.log_in().err());
     let mut faults: Vec<String> = refused.map(|failure| failure.reason).collect();
     faults.extend(taken.err().map(|failure| failure.reason));
+    faults.extend(programs::check_for_service(instance).err().map(|failure| failure.reason));
     faults.extend(started_at_boot(instance));
     faults.extend(SideDirectory::of(instance).prepare().err().map(|failure| failure.reason));
     lines.extend(faults.iter().map(|fault| format!("fix: {fault}")));
@@ -195,6 +196,7 @@ pub(super) fn can_be_standby(call: &Call, instance: &Instance) -> Outcome {
         ));
     };
     remote.log_in()?;
+    programs::check_version_for_service(instance, Some(&remote.major_version()?))?;
     new_copy::has_room(call, instance, &remote)?;
     // A configuration inside the data directory comes with the copy.
     let is_outside =

@@ -1,13 +1,19 @@
-//! The actions before a planned move: make a checkpoint, and end idle sessions.
+//! The actions before a planned move: hand over new slots, make a checkpoint, and end idle sessions.
 
 use super::instance::Instance;
 use super::queries::client::Connection;
 use super::queries::session::Session;
+use super::replication::other_slots;
 use crate::contract::{Call, Outcome};
 use crate::shared::idle_sessions;
 
 pub(super) fn prepare(call: &Call, instance: &Instance) -> Outcome {
-    Session::open(call, instance)?.ask(&["CHECKPOINT"]).map(drop)
+    let connection = Connection::default();
+    let session = Session::open(call, instance)?.over(&connection);
+    if !instance.peers.is_empty() {
+        other_slots::hand_over(&session);
+    }
+    session.ask(&["CHECKPOINT"]).map(drop)
 }
 
 /// A commit that waits for a standby is active, so it is never ended. Outside a transaction, a

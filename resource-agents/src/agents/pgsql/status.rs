@@ -2,7 +2,7 @@
 
 use super::data::side_directory::SideDirectory;
 use super::health::disk_health::{self, Disk};
-use super::health::{cancelled_waits, client_addresses, commit_waits, slot_space};
+use super::health::{cancelled_waits, client_addresses, commit_waits, failed_login, slot_space};
 use super::queries::client::{Answer, Connection};
 use super::queries::server_state::{Position, QUERY, ServerState, WRITE};
 use super::queries::session::Session;
@@ -11,7 +11,7 @@ use super::replication::{
 };
 use super::server::process_titles::{is_connecting, recovers};
 use super::server::servers::{self, Found};
-use super::server::{server_log, takeover};
+use super::server::{programs, server_log, takeover};
 use super::{Instance, archive, init_checks, managed_settings};
 use crate::contract::silence::Silent;
 use crate::contract::{Call, Failure, Outcome, Watch};
@@ -69,7 +69,7 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
             Some(facts) => {
                 let verdict = match facts.standby {
                     true => {
-                        report_left_slots(&session(call, instance, pid).over(&connection), &facts);
+                        tend_standby(&session(call, instance, pid).over(&connection), &facts);
                         connection.close();
                         check_standby(call, instance, pid, &facts, &mut warnings)
                     }
@@ -85,7 +85,7 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
             }
             None => failed(call, pid, &format!("it answered {line:?}")),
         },
-        Answer::Refuses(text) => refused(call, pid, &text, &mut warnings),
+        Answer::Refuses(text) => refused(call, instance, pid, &text, &mut warnings),
         Answer::Rejected(text) => {
             warnings.push(format!("it rejects the status query: {text}"));
             healthy(call, pid)
@@ -133,11 +133,15 @@ fn session<'a>(call: &'a Call, instance: &'a Instance, pid: i32) -> Session<'a> 
     Session::new(call, instance, pid, call.context.probe_deadline())
 }
 
-fn report_left_slots(session: &Session<'_>, facts: &ServerState) {
-    if is_managed(session.call)
-        && let Some(warning) = other_slots::left_on_standby(session, facts.primary.is_some())
-    {
-        session.call.channel.attribute("warning", warning);
+/// Updates a managed standby's slots, and reports the risks that do not impair it yet.
+fn tend_standby(session: &Session<'_>, facts: &ServerState) {
+    if !is_managed(session.call) {
+        return;
+    }
+    let mut risks = other_slots::tend_standby(session, facts.primary.is_some());
+    risks.extend(programs::check_for_service(session.instance).err().map(|failure| failure.reason));
+    if !risks.is_empty() {
+        session.call.channel.attribute("warning", risks.join("; "));
     }
 }
 
@@ -224,7 +228,7 @@ fn check_primary(
             healthy(call, pid)
         }
         Answer::Rejected(_) => healthy(call, pid),
-        Answer::Refuses(text) => refused(call, pid, &text, warnings),
+        Answer::Refuses(text) => refused(call, instance, pid, &text, warnings),
         Answer::Hangs(text) => {
             silent(call, pid, &format!("it answers, and writes nothing: {text}"), Silent::Server)
         }
@@ -243,8 +247,17 @@ fn connection_limit_warning(session: &Session<'_>) -> Option<String> {
     ))
 }
 
-/// The server is up. Its clients would use up the connections of another one too.
-fn refused(call: &Call, pid: i32, text: &str, warnings: &mut Vec<String>) -> Outcome {
+/// Unless it is broken, the server is up. Its clients would use up the connections of another one too.
+fn refused(
+    call: &Call,
+    instance: &Instance,
+    pid: i32,
+    text: &str,
+    warnings: &mut Vec<String>,
+) -> Outcome {
+    if failed_login::is_server_broken(instance, text, call.context.probe_deadline()) {
+        return failed(call, pid, &format!("it cannot begin a session: {text}"));
+    }
     call.channel.attribute("query", format!("refused: {text}; see `login` and `passfile`"));
     let why = format!("crm cannot log in to the server; see `login` and `passfile`: {text}");
     call.channel.attribute(crate::metadata::MOVE_FAULT, why);

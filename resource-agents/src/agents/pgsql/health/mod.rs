@@ -4,4 +4,5 @@ pub(super) mod cancelled_waits;
 pub(super) mod client_addresses;
 pub(super) mod commit_waits;
 pub(super) mod disk_health;
+pub(super) mod failed_login;
 pub(super) mod slot_space;

@@ -206,7 +206,7 @@ fn sql_error(output: &str) -> Option<(&str, &str)> {
 }
 
 /// Whether another machine would not have this error: a full disk, a shutdown, an I/O error or corruption.
-fn is_fault_of_the_server(state: &str) -> bool {
+pub(crate) fn is_fault_of_the_server(state: &str) -> bool {
     ["53100", "57P", "58", "XX"].iter().any(|start| state.starts_with(start))
 }
 

@@ -23,7 +23,7 @@ pub(super) fn take(
     rate: Option<u64>,
 ) -> Result<(), Failure> {
     // After an upgrade, the old data on this node are of another version.
-    let version = remote.ask("SELECT current_setting('server_version_num')::int / 10000")?;
+    let version = remote.major_version()?;
     let directory = programs::find_version(instance, Some(&version))?;
     let mut command = programs::as_owner(instance, directory.join("pg_basebackup"))?;
     command

@@ -18,6 +18,7 @@ use super::data::side_directory::{OUTDATED, SideDirectory};
 use super::data::{files, own_files};
 use super::lost_transactions::keep_lost;
 use super::queries::server_state::Position;
+use super::replication::other_slots::SlotFiles;
 use super::replication::upstream::Upstream;
 use super::replication::{peers, replica_report, restore_command};
 use super::server::launch::{self, Launch};
@@ -236,7 +237,9 @@ impl Rejoin<'_> {
         self.side.set_rewind_marker()?;
         own_files::remove_from_data(instance)?;
         self.call.channel.progress("rewinding to where the primary's timeline began");
+        let slots = SlotFiles::read(instance);
         self.pg_rewind(remote, false)?;
+        slots.put_back(instance);
         own_files::restore(instance, deadline)
     }
 

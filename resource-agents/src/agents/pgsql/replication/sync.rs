@@ -6,7 +6,7 @@ use crate::agents::pgsql::health::commit_waits::Awaited;
 use crate::agents::pgsql::queries::client::Connection;
 use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::queries::session::{self, Session};
-use crate::agents::pgsql::server::settings;
+use crate::agents::pgsql::server::{programs, settings};
 use crate::contract::deadline::Pause;
 use crate::contract::{Call, Failure, Outcome};
 
@@ -119,13 +119,14 @@ pub(crate) fn report(session: &Session<'_>, line: &str) -> Option<Awaited> {
     let names: Vec<_> = nodes.map(|node| (node, standby_name::of(call, node))).collect();
     let (found, awaits) = (Connections::sort(replicas, &names), awaits(mode, value, &names));
     let any = value.starts_with(ANY);
-    let slot_warning =
-        other_slots::missing_on_primary(session).or_else(|| logical_slots::warning(at_risk));
+    let slot_risk = other_slots::tend_primary(session).or_else(|| logical_slots::warning(at_risk));
+    let program_risk = programs::check_for_service(instance).err().map(|failure| failure.reason);
+    let risks = Vec::from_iter(slot_risk.into_iter().chain(program_risk));
     for (name, value) in [
         ("standbys", found.standbys.join(" ")),
         ("duplicates", found.duplicates.join(" ")),
         ("wrong_replica", found.warnings.join("; ")),
-        ("warning", slot_warning.unwrap_or_default()),
+        ("warning", risks.join("; ")),
         ("copying", copying.to_owned()),
         ("awaits", awaits.clone()),
         ("awaits_any", if any { "yes" } else { "no" }.to_owned()),

@@ -69,6 +69,10 @@ impl<'a> Upstream<'a> {
         Ok(Source { system: system.to_owned(), timeline, forks: rejoin_method::forks(history) })
     }
 
+    pub(crate) fn major_version(&self) -> Result<String, Failure> {
+        self.ask("SELECT current_setting('server_version_num')::int / 10000")
+    }
+
     /// Whether a server accepts connections there.
     pub(crate) fn listens(&self) -> bool {
         let Ok(mut command) = programs::command(self.instance, "pg_isready") else { return false };

@@ -4,6 +4,7 @@
 pub(super) mod config_files;
 pub(super) mod debian;
 pub(super) mod launch;
+mod packages;
 pub(super) mod pid_file;
 pub(super) mod process_titles;
 pub(super) mod programs;

@@ -5,8 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::packages;
 use crate::agents::pgsql::Instance;
-use crate::contract::Failure;
+use crate::contract::{Failure, Outcome};
 use crate::shared::child;
 use crate::shared::syscall;
 
@@ -17,21 +18,33 @@ pub(crate) fn find(instance: &Instance) -> Result<PathBuf, Failure> {
 
 /// The directory with the programs of this major version, or of the newest one.
 pub(crate) fn find_version(instance: &Instance, version: Option<&str>) -> Result<PathBuf, Failure> {
+    let missing = |directory: &Path| packages::missing(directory, &packages::FOR_A_SERVER, version);
     if let Some(directory) = &instance.programs {
-        return match missing_in(directory) {
+        return match missing(directory) {
             None => Ok(directory.clone()),
-            Some(name) => Err(Failure::installed(format!(
-                "expected {name} in the directory that `programs` says, found none: {}",
-                directory.display()
-            ))),
+            Some(why) => Err(Failure::installed(format!("{why}; or correct `programs`"))),
         };
     }
-    let found = candidates(version).into_iter().find(|it| missing_in(it).is_none());
-    found.ok_or_else(|| {
+    let candidates = candidates(version);
+    candidates.iter().find(|it| missing(it).is_none()).cloned().ok_or_else(|| {
+        let incomplete = candidates.iter().find(|it| child::is_executable(&it.join("postgres")));
         let which = version.map_or_else(String::new, |version| format!(" {version}"));
-        Failure::installed(format!(
+        Failure::installed(incomplete.and_then(|it| missing(it)).unwrap_or_else(|| format!(
             "expected the programs of PostgreSQL{which}, found none; install postgresql, or set `programs`"
-        ))
+        )))
+    })
+}
+
+/// Checks for the further programs that a managed service needs with this node's data.
+pub(crate) fn check_for_service(instance: &Instance) -> Outcome {
+    check_version_for_service(instance, version(&instance.datadir).as_deref())
+}
+
+/// The same for data of this major version.
+pub(crate) fn check_version_for_service(instance: &Instance, version: Option<&str>) -> Outcome {
+    let directory = find_version(instance, version)?;
+    packages::missing(&directory, &packages::FOR_A_SERVICE, version).map_or(Ok(()), |why| {
+        Err(Failure::installed(format!("a program for failovers and copies is missing: {why}")))
     })
 }
 
@@ -103,10 +116,6 @@ pub(crate) fn version(datadir: &Path) -> Option<String> {
     version.bytes().all(|byte| byte.is_ascii_digit()).then(|| version.to_owned())
 }
 
-fn missing_in(directory: &Path) -> Option<&'static str> {
-    PROGRAMS.into_iter().find(|name| !child::is_executable(&directory.join(name)))
-}
-
 /// Debian's and Red Hat's places; then the directory of the `postgres` in `PATH`.
 fn candidates(version: Option<&str>) -> Vec<PathBuf> {
     let mut found = match version {
@@ -135,4 +144,3 @@ fn newest_first() -> Vec<PathBuf> {
 }
 
 const ROOTS: [(&str, &str); 2] = [("/usr/lib/postgresql", ""), ("/usr", "pgsql-")];
-const PROGRAMS: [&str; 4] = ["postgres", "psql", "pg_isready", "pg_controldata"];
