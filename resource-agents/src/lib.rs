@@ -25,6 +25,7 @@ mod shared;
 
 mod dispatch;
 mod parameter_fault;
+mod replicated;
 mod supervised;
 
 pub use agents::vip::{Neighbours, announce_own_address, answer_for, ask_neighbours};

@@ -1,9 +1,10 @@
 //! The copies of a managed service in plain words.
 
+use crate::Annotations;
 use crm_core::data::replication::{CopyReport, Data, Ledger, Rollback, Server, Stream, SyncState};
 use crm_core::data::status::ManagedStatus;
 use crm_core::model::SyncMode;
-use crm_core::types::id::{NodeId, ServiceId};
+use crm_core::types::id::{GroupId, NodeId, ServiceId};
 
 /// `512 B`, `3.4 MiB`.
 #[must_use]
@@ -30,10 +31,10 @@ pub fn can_take_over(service: &ManagedStatus, node: &NodeId) -> bool {
         && blocking_holder(service).is_none()
 }
 
-/// Whether the agent can replace a node's data with a new copy. One that ranks by score cannot.
+/// Whether the agent can replace a node's data with a new copy.
 #[must_use]
 pub fn can_copy(service: &ManagedStatus) -> bool {
-    service.copies.values().all(|copy| copy.score.is_none())
+    service.copies.values().all(CopyReport::can_be_renewed)
 }
 
 /// R32: a standby that may be the only one with some commits, and that a failover could not use.
@@ -114,6 +115,25 @@ fn older_than_standby(
     (what, choices)
 }
 
+/// Like [`state`]. A standby with a score reports a new copy itself, as the progress of its start.
+#[must_use]
+pub fn state_with_progress(
+    id: &ServiceId,
+    service: &ManagedStatus,
+    node: &NodeId,
+    background: &Annotations,
+) -> String {
+    let starts = service
+        .copies
+        .get(node)
+        .is_some_and(|it| it.score.is_some() && it.server == Server::Starting);
+    let remark = background.progress.get(&GroupId::new(id.as_str()));
+    match remark.filter(|it| starts && it.node == *node) {
+        Some(remark) => remark.text.clone(),
+        None => state(service, node),
+    }
+}
+
 /// Describes the state of this node's server in one clause.
 #[must_use]
 pub fn state(service: &ManagedStatus, node: &NodeId) -> String {
@@ -158,10 +178,20 @@ fn standby(service: &ManagedStatus, node: &NodeId, copy: &CopyReport) -> String 
         None => "not in sync",
     };
     let never = if service.never_promote.contains(node) { ", never promoted" } else { "" };
-    if let Some(score) = copy.score.filter(|_| copy.streams && copy.lag_bytes.is_none()) {
+    let is_measured = copy.lag_bytes.is_some() || copy.position.is_some();
+    if let Some(score) = copy.score.filter(|_| copy.streams && !is_measured) {
         return format!("{standing}{never}, score {score}, lag unknown");
     }
-    let unsent = stream(service, node).and_then(|stream| stream.lag_bytes);
+    let primary = service.ledger.as_ref().and_then(|it| service.copies.get(&it.primary));
+    let unsent = match copy.score {
+        None => stream(service, node).and_then(|stream| stream.lag_bytes),
+        Some(_) if copy.lag_bytes.is_some() => None,
+        // The two checks are of different times, so this is an estimate.
+        Some(_) => {
+            let positions = primary.and_then(|it| it.position).zip(copy.position);
+            Some(positions.map_or(0, |(written, received)| written.0.saturating_sub(received.0)))
+        }
+    };
     let age = copy.lag_age.filter(|age| age.0 > 0).map(|age| format!(" and {age:#}"));
     match copy.lag_bytes.max(unsent).filter(|_| copy.streams) {
         Some(lag) => format!("{standing}{never}, lag {}{}", bytes(lag), age.unwrap_or_default()),

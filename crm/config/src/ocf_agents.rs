@@ -19,7 +19,8 @@ pub enum Support {
 const CHECK: &str = "write a check in `checks`, and list it in the group's `needs`";
 const OWN_CLUSTER: &str = "it has cluster logic of its own: run it outside crm, and let an address follow it as an observed service";
 const PGSQL: &str = "use the built-in agent `pgsql`";
-const MYSQL: &str = "use `ocf:heartbeat:mysql` as a managed service, or the built-in agent `mysql` on a volume that moves";
+const MYSQL: &str =
+    "use the built-in agent `mysql`, as a managed service or on a volume that moves";
 const DRBD: &str = "write `drbd`, the built-in agent, in a group";
 const RESERVATION: &str = "write `promotable: {agent: ocf:PROVIDER:NAME, copies: …}` in a group";
 

@@ -86,7 +86,8 @@ pub fn without_colours(text: &str) -> String {
 
 fn is_error(line: &str, phrases: &[&str]) -> bool {
     let line = line.to_lowercase();
-    if CERTAIN.iter().any(|phrase| line.contains(phrase)) {
+    // MariaDB prints a thread's number before the level, which would read as "0 errors".
+    if line.contains(" [error] ") || CERTAIN.iter().any(|phrase| line.contains(phrase)) {
         return true;
     }
     if TOO_EARLY.iter().any(|phrase| line.contains(phrase)) {
@@ -121,7 +122,7 @@ mod tests {
         for (before, error, after) in [
             (
                 "[Note] InnoDB: log sequence number 4711\n[Warning] Could not increase max_open_files",
-                "[ERROR] InnoDB: Unable to lock ./ibdata1 error: 11",
+                "2027-01-05 11:51:53 0 [ERROR] InnoDB: Unable to lock ./ibdata1",
                 "[ERROR] Plugin 'InnoDB' registration failed.\n[ERROR] Aborting",
             ),
             (

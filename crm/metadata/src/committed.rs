@@ -107,7 +107,8 @@ impl MetaData {
         meta.actions.retain_mut(|action| {
             let Some(usual) = MetaData::default().timeout_ms(&action.name) else {
                 (action.timeout_ms, action.interval_ms) = (None, None);
-                return [EVENTS, crate::PREPARE, crate::DRAIN].contains(&action.name.as_str());
+                return [EVENTS, crate::PREPARE, crate::DRAIN].contains(&action.name.as_str())
+                    || (self.ranks_by_score && action.name == crate::SYNC);
             };
             action.timeout_ms.take_if(|timeout| *timeout == usual);
             action.interval_ms.take_if(|interval| *interval == DEFAULT_INTERVAL_MS);

@@ -60,6 +60,8 @@ pub const EVENTS: &str = "events";
 pub const PROMOTE: &str = "promote";
 /// The action that ends the primary role.
 pub const DEMOTE: &str = "demote";
+/// The action that sets the standbys for which commits wait.
+pub const SYNC: &str = "sync";
 
 /// An agent's description of itself (`meta-data`).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -90,6 +92,9 @@ pub struct MetaData {
     /// The agent knows roles (`promote`, `demote`).
     #[serde(default)]
     pub roles: bool,
+    /// In a managed service, the agent ranks its copies by score instead of by timelines.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ranks_by_score: bool,
     /// The actions that the agent knows, with the times it suggests.
     #[serde(default)]
     pub actions: Vec<ActionSpec>,

@@ -11,6 +11,7 @@ pub(crate) mod observe;
 pub(crate) mod oracle;
 pub(crate) mod pgsql;
 pub(crate) mod process;
+pub(crate) mod redis;
 pub(crate) mod samba;
 pub mod systemd;
 pub(crate) mod tomcat;
@@ -81,6 +82,7 @@ agents! {
     filesystem::Filesystem,
     hook::Hook,
     mysql::Mysql,
+    mysql::managed::ocf_name::OcfMysql,
     nfs::Nfs,
     observe::command::CommandRole,
     oracle::Oracle,
@@ -91,6 +93,8 @@ agents! {
     process::batch_probe::BatchProbe,
     crate::ocf::promotable::Promotable,
     crate::ocf::service::OcfService,
+    redis::Redis,
+    redis::ocf_name::OcfRedis,
     samba::Samba,
     systemd::Systemd,
     tomcat::Tomcat,

@@ -208,6 +208,8 @@ pub(crate) struct Context {
     /// See [`Context::probe_deadline`].
     pub(crate) was_slow: bool,
     pub(crate) state_dir: PathBuf,
+    /// This stop belongs to a planned move, a restart or an edit.
+    pub(crate) is_planned_stop: bool,
     /// The cluster state marks every other copy of the group's data as stale.
     pub(crate) freshest: bool,
     pub(crate) data_history: DataHistory,
@@ -284,6 +286,7 @@ impl Context {
             node: variable("CRM_NODE").unwrap_or_default(),
             deadline: Deadline::from_timeout(timeout),
             was_slow: false,
+            is_planned_stop: variable("CRM_PLANNED_STOP").as_deref() == Some("yes"),
             state_dir: variable("CRM_STATE_DIR")
                 .map_or_else(|| PathBuf::from(DEFAULT_STATE_DIR), PathBuf::from),
             client_addresses: variable("CRM_CLIENT_ADDRESSES")

@@ -2,6 +2,8 @@
 
 use crm_collections::SortedMap;
 
+use super::{Context, Failure};
+
 /// From `CRM_ROLE_PRIMARY` and related variables. Without them, the agent runs a standalone server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Roles {
@@ -19,6 +21,8 @@ pub(crate) struct Roles {
     pub(crate) joining: bool,
     /// The choice of a primary waits for this status check.
     pub(crate) urgent: bool,
+    /// A node runs a release from before protocol version 8.
+    pub(crate) has_older_nodes: bool,
     /// Identifies an operator's request for a new copy on this node.
     pub(crate) renew: Option<String>,
     /// The nodes for which the primary's commits wait.
@@ -55,10 +59,34 @@ impl Roles {
             peers: given("CRM_ROLE_PEERS"),
             joining: given("CRM_ROLE_JOINING").is_some(),
             urgent: given("CRM_ROLE_URGENT").is_some(),
+            has_older_nodes: given("CRM_ROLE_OLDER_NODES").is_some(),
             sync_required: given("CRM_ROLE_SYNC_REQUIRED").is_some(),
             sync_any: given("CRM_ROLE_SYNC_ANY").is_some(),
             renew: given("CRM_ROLE_RENEW"),
             sync: sync.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect(),
         }
+    }
+
+    /// Each node of the service with the address of its first link.
+    pub(crate) fn links(&self) -> impl Iterator<Item = (&str, &str)> {
+        let peers = self.peers.as_deref().unwrap_or_default();
+        peers.split_whitespace().filter_map(|peer| peer.split_once('='))
+    }
+
+    pub(crate) fn link_of(&self, node: &str) -> Result<&str, Failure> {
+        let link = self.links().find(|(name, _)| *name == node).map(|(_, link)| link);
+        link.ok_or_else(|| Failure::configured(format!("node {node} does not run this service")))
+    }
+}
+
+impl Context {
+    /// Whether the cluster has named this node as the primary.
+    pub(crate) fn is_primary(&self) -> bool {
+        self.roles.primary.as_ref() == Some(&self.node)
+    }
+
+    /// The primary of a managed service, if that is another node.
+    pub(crate) fn other_primary(&self) -> Option<&str> {
+        self.roles.primary.as_deref().filter(|_| !self.is_primary())
     }
 }

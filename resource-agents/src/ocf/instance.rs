@@ -6,7 +6,6 @@ use std::process::Command;
 
 use super::clone::{clone_variables, link_tools, meta};
 use super::{OCF_ROOT, agent_path, environment, tools};
-use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Exit, Failure, Outcome};
 use crate::shared::child::{self, Finished};
 use crate::shared::state_files;
@@ -62,18 +61,6 @@ impl<'a> Instance<'a> {
         Ok(Instance { call, agent, program, variables, directory, name: instance })
     }
 
-    /// The primary of a managed service, if that is another node.
-    pub(super) fn other_primary(&self) -> Option<&'a str> {
-        let context = &self.call.context;
-        context.roles.primary.as_deref().filter(|primary| *primary != context.node)
-    }
-
-    /// The name and the address of each node of a managed service.
-    pub(super) fn peers(&self) -> impl Iterator<Item = (&str, &str)> {
-        let peers = self.call.context.roles.peers.as_deref().unwrap_or_default();
-        peers.split_whitespace().filter_map(|peer| peer.split_once('='))
-    }
-
     /// A file that exists from the first start in this boot until a successful stop.
     pub(super) fn started_file(&self) -> PathBuf {
         self.directory.join("started")
@@ -87,11 +74,6 @@ impl<'a> Instance<'a> {
     /// The name of an attribute that agents derive from their instance, such as `ID_REPL_INFO`.
     pub(super) fn own_attribute(&self, suffix: &str) -> String {
         format!("{}_{suffix}", self.name.split(':').next().unwrap_or_default())
-    }
-
-    /// Sets a variable for all later calls of the agent.
-    pub(super) fn set_variable(&mut self, name: &str, value: &str) {
-        self.variables.insert(name.to_owned(), value.to_owned());
     }
 
     /// The value of the agent's last `crm_master`; 0 if that allows no promotion here.
@@ -115,27 +97,15 @@ impl<'a> Instance<'a> {
     }
 
     pub(super) fn monitor(&self) -> Result<Finished, Failure> {
-        self.monitor_until(self.call.context.deadline)
-    }
-
-    pub(super) fn monitor_until(&self, deadline: Deadline) -> Result<Finished, Failure> {
         let interval = if self.started_file().exists() { INTERVAL_MS } else { "0" };
         let level = std::env::var("OCF_RESKEY_ocf_check_level").ok().filter(|_| interval != "0");
         let level = level.map(|it| ("OCF_CHECK_LEVEL", it));
-        self.run_until(
-            self.command("monitor").env(meta("interval"), interval).envs(level),
-            deadline,
-        )
+        self.run(self.command("monitor").env(meta("interval"), interval).envs(level))
     }
 
     /// Runs an action that must succeed.
     pub(super) fn act(&self, action: &str) -> Outcome {
-        self.act_with(action, Vec::new())
-    }
-
-    /// Like `act`, with variables that override the usual ones.
-    pub(super) fn act_with(&self, action: &str, variables: Vec<(String, String)>) -> Outcome {
-        let finished = self.run(self.command(action).envs(variables))?;
+        let finished = self.run(&mut self.command(action))?;
         if finished.succeeded() { Ok(()) } else { Err(self.failure(action, &finished)) }
     }
 
@@ -200,7 +170,7 @@ impl<'a> Instance<'a> {
                 if action == "demote" { ["master", "promoted"] } else { ["slave", "unpromoted"] };
             self.list(&mut command, &role, &[&host]);
             let active: Vec<&str> =
-                self.other_primary().into_iter().chain([host.as_str()]).collect();
+                self.call.context.other_primary().into_iter().chain([host.as_str()]).collect();
             self.list(&mut command, &["active"], &active);
         }
         command
@@ -226,11 +196,11 @@ impl<'a> Instance<'a> {
             .env(meta("name"), action)
             .env(meta("on_node"), tools::host())
             .env(meta("timeout"), self.call.context.deadline.remaining().as_millis().to_string());
-        if let count @ 1.. = self.peers().count() {
+        if let count @ 1.. = self.call.context.roles.links().count() {
             // The agents' library calls `crm_mon` through `$SHELL`, with bash's syntax.
             command.env(meta("clone_max"), count.to_string()).env("SHELL", "/bin/bash");
         }
-        if let Some(primary) = self.other_primary() {
+        if let Some(primary) = self.call.context.other_primary() {
             self.list(&mut command, &["active", "master", "promoted"], &[primary]);
             command.env(tools::PRIMARY, primary);
         }
@@ -238,11 +208,7 @@ impl<'a> Instance<'a> {
     }
 
     fn run(&self, command: &mut Command) -> Result<Finished, Failure> {
-        self.run_until(command, self.call.context.deadline)
-    }
-
-    fn run_until(&self, command: &mut Command, deadline: Deadline) -> Result<Finished, Failure> {
-        child::run(command, deadline)
+        child::run(command, self.call.context.deadline)
             .map_err(|error| Failure::system(format!("cannot run {}", self.agent), &error))
     }
 }

@@ -1,15 +1,9 @@
 //! OCF agents (`/usr/lib/ocf/resource.d/PROVIDER/NAME`), run as they are.
 
 mod clone;
-mod database;
 mod environment;
 mod instance;
-mod mysql;
-mod mysql_history;
-mod mysql_log;
 pub mod promotable;
-mod redis;
-mod redis_position;
 pub mod service;
 pub(crate) mod tools;
 

@@ -5,19 +5,11 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use super::redis;
 use crate::shared::state_files;
 
 /// The names under which this program is one of the tools.
-pub const TOOLS: [&str; 7] = [
-    "attrd_updater",
-    "crm_attribute",
-    "crm_master",
-    "crm_mon",
-    "crm_node",
-    "crm_resource",
-    redis::CLIENT_TOOL,
-];
+pub const TOOLS: [&str; 6] =
+    ["attrd_updater", "crm_attribute", "crm_master", "crm_mon", "crm_node", "crm_resource"];
 /// The variable that names the directory of the attributes.
 pub(super) const DIRECTORY: &str = "CRM_OCF_ATTRIBUTES";
 /// The variable that names the primary, on a standby of a managed service.
@@ -36,7 +28,6 @@ type Answer = Result<Option<String>, (i32, String)>;
 /// Runs one tool and returns its exit code.
 pub(crate) fn main(tool: &str, args: &[String]) -> i32 {
     let answer = match std::env::var_os(DIRECTORY) {
-        Some(_) if tool == redis::CLIENT_TOOL => Err((FAILED, redis::exec_client(args))),
         Some(directory) => answer(tool, args, Path::new(&directory), &host()),
         None => Err((
             USAGE,

@@ -65,6 +65,11 @@ pub(crate) trait Readiness {
         None
     }
 
+    /// Why the program has exited, if the last lines of its output show that in its own format.
+    fn cause_of_exit(&self, _output: &str) -> Option<String> {
+        None
+    }
+
     /// Checks once whether the server is ready. The error says what is still missing. A reply from
     /// another server does not count.
     fn check_ready(&self, server: &ServerProcesses<'_>, deadline: Deadline) -> Result<(), String>;

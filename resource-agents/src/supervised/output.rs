@@ -47,7 +47,7 @@ pub(crate) fn last_line(file: &File, from: u64) -> Option<String> {
 }
 
 /// The beginning and the end of what was written after offset `from`.
-fn written(file: &File, from: u64) -> (String, String) {
+pub(super) fn written(file: &File, from: u64) -> (String, String) {
     let end = file.metadata().map_or(0, |meta| meta.len());
     let read = |from: u64, most: u64| {
         let mut bytes = vec![0; usize::try_from(end.saturating_sub(from).min(most)).unwrap_or(0)];

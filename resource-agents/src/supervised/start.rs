@@ -89,7 +89,8 @@ pub(crate) fn start(call: &Call, wanted: &Program, ready: &dyn Readiness) -> Out
             Ok(())
         }
         Err(failure) => {
-            let printed = output::since(&log, before);
+            let (_, tail) = output::written(&log, before);
+            let printed = ready.cause_of_exit(&tail).unwrap_or_else(|| output::since(&log, before));
             let deadline = call.context.deadline;
             let mut words =
                 if printed.is_empty() { String::new() } else { format!("; its output: {printed}") };

@@ -64,7 +64,10 @@ fn without_primary(
     ledger: &Ledger,
 ) -> Option<ClusterProblem> {
     let old = &ledger.primary;
-    let has_data = managed.copies.get(old).is_some_and(|copy| ledger.defect(copy).is_none());
+    let stopped = managed.copies.get(old).filter(|copy| copy.server == Server::Stopped);
+    let start_failure = stopped.filter(|it| it.score.and(it.unfit.as_ref()).is_some());
+    let has_data = managed.copies.get(old).is_some_and(|copy| ledger.defect(copy).is_none())
+        && start_failure.is_none();
     if has_data || managed.nodes.iter().any(|node| can_take_over(managed, node)) {
         return None;
     }
@@ -75,6 +78,14 @@ fn without_primary(
     let latest =
         others.rev().max_by_key(|(_, copy)| copy.log().map(|log| (log.timeline, log.position)));
     let other = latest.map_or("NODE", |(node, _)| node.as_str());
+    if let Some(failure) = start_failure.and_then(|copy| copy.problem.as_ref()) {
+        let problem = ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
+            .why(format!("on {old}, {}; {other} may lack its last writes", clause(failure, WHY_CHARS)))
+            .next(format!(
+                "repair the server on {old}, and run `crm clear {id}`; or `crm service promote {id} {other}` gives up what {other} lacks"
+            ));
+        return Some(problem);
+    }
     if let Some(holder) = blocking_holder(managed) {
         let problem = ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
             .why(format!("some commits may be only on {old} and {holder} ({})", state(managed, holder)))
@@ -106,7 +117,9 @@ fn without_standby(
         !managed.asynchronous.contains(node) && !managed.never_promote.contains(node)
     };
     let is_away = |node: &NodeId| {
-        !managed.copies.contains_key(node) || stream(managed, node).is_some_and(|one| one.missing)
+        // A primary with a score does not know whether its standbys stream.
+        managed.copies.get(node).is_none_or(|copy| copy.score.is_some() && !copy.streams)
+            || stream(managed, node).is_some_and(|one| one.missing)
     };
     let awaited = ledger.awaited();
     let is_blocked = match ledger.waits_for_one() {

@@ -2,14 +2,14 @@
 
 use super::table::table;
 use crate::output::{Output, Tone};
-use crm_api::replication::{bytes, rollback, state};
-use crm_api::server_settings;
+use crm_api::replication::{bytes, rollback, state_with_progress};
+use crm_api::{Annotations, server_settings};
 use crm_core::data::status::{GroupStatus, ManagedStatus, RoleAnswer, ServiceStatus, Status};
-use crm_core::types::id::NodeId;
+use crm_core::types::id::{NodeId, ServiceId};
 use crm_core::types::time::Span;
 
 /// Renders one line for each reachable node, below the groups.
-pub(super) fn draw(status: &Status, output: &Output) -> String {
+pub(super) fn draw(status: &Status, background: &Annotations, output: &Output) -> String {
     let mut answers = Vec::new();
     let mut rows = Vec::new();
     for service in &status.services {
@@ -25,10 +25,10 @@ pub(super) fn draw(status: &Status, output: &Output) -> String {
                 node.to_string(),
                 role(service, answer).to_owned(),
                 answer.since.map(ago).unwrap_or_default(),
-                service
-                    .managed
-                    .as_ref()
-                    .map_or_else(|| words(answer), |all| server_state(all, node)),
+                service.managed.as_ref().map_or_else(
+                    || words(answer),
+                    |all| server_state(&service.id, all, node, background),
+                ),
             ]);
         }
     }
@@ -46,10 +46,16 @@ pub(super) fn draw(status: &Status, output: &Output) -> String {
     format!("\n{table}")
 }
 
-fn server_state(service: &ManagedStatus, node: &NodeId) -> String {
+fn server_state(
+    id: &ServiceId,
+    service: &ManagedStatus,
+    node: &NodeId,
+    background: &Annotations,
+) -> String {
     let is_pending =
         server_settings::report(service, node).is_some_and(|it| !it.pending_restart.is_empty());
-    state(service, node) + if is_pending { ", pending restart" } else { "" }
+    state_with_progress(id, service, node, background)
+        + if is_pending { ", pending restart" } else { "" }
 }
 
 fn role<'a>(service: &ServiceStatus, answer: &'a RoleAnswer) -> &'a str {
@@ -57,10 +63,10 @@ fn role<'a>(service: &ServiceStatus, answer: &'a RoleAnswer) -> &'a str {
 }
 
 /// All that is known of a managed service.
-pub(crate) fn managed(service: &ServiceStatus) -> String {
+pub(crate) fn managed(service: &ServiceStatus, background: &Annotations) -> String {
     let (Some(all), id) = (&service.managed, &service.id) else { return String::new() };
     let (sync, max_lag) = (all.sync.as_str(), bytes(all.max_lag));
-    let mut text = match all.copies.values().any(|copy| copy.score.is_some()) {
+    let mut text = match all.copies.values().any(|copy| !copy.can_be_renewed()) {
         true => format!("service {id}: sync {sync}, ranked by score\n"),
         false => format!(
             "service {id}: sync {sync}, max_lag {max_lag}, max_lag_age {}\n",
@@ -77,7 +83,7 @@ pub(crate) fn managed(service: &ServiceStatus) -> String {
             service.answers.get(node).map_or("unknown", |answer| role(service, answer)).to_owned(),
             dash(copy.timeline.map(|timeline| timeline.to_string())),
             dash(copy.position.or(copy.stopped_at).map(|position| position.to_string())),
-            server_state(all, node),
+            server_state(id, all, node, background),
         ]);
         notes.extend(copy.problem.iter().chain(&copy.unfit).map(|why| format!("{node}: {why}")));
         if copy.lost > 0 {
@@ -125,9 +131,11 @@ fn words(answer: &RoleAnswer) -> String {
 }
 
 /// Which role a group follows, and who holds it. For the group of a managed service, that service.
-pub(super) fn followed(group: &GroupStatus, status: &Status) -> String {
+pub(super) fn followed(group: &GroupStatus, status: &Status, background: &Annotations) -> String {
     let own = status.services.iter().find(|service| service.id.as_str() == group.id.as_str());
-    let Some(follow) = &group.follows else { return own.map(managed).unwrap_or_default() };
+    let Some(follow) = &group.follows else {
+        return own.map(|it| managed(it, background)).unwrap_or_default();
+    };
     let service = status.services.iter().find(|service| service.id == follow.service);
     let holders = |role: &str| {
         let roles = service.into_iter().flat_map(|service| &service.roles);

@@ -40,7 +40,7 @@ pub(crate) fn draw_cluster(
     text.push_str(&nodes(status, output));
     text.push('\n');
     text.push_str(&groups::draw(status, &snapshot.background, all, output));
-    text.push_str(&super::services::draw(status, output));
+    text.push_str(&super::services::draw(status, &snapshot.background, output));
     text.push_str(&super::needs::draw(status, output));
     text
 }

@@ -54,7 +54,7 @@ pub(crate) fn draw(
         short(&super::groups::reason(group, &snapshot.status, &snapshot.background))
     ));
     text.push_str(&how_it_came(group, &snapshot.status, outages));
-    text.push_str(&super::services::followed(group, &snapshot.status));
+    text.push_str(&super::services::followed(group, &snapshot.status, &snapshot.background));
     text.push_str(&super::needs::of_group(group, &snapshot.status));
     if !snapshot.status.complete {
         text.push_str("  (this node knows only itself: no coordinator answers)\n");

@@ -14,6 +14,8 @@ const INTERVAL: Span = Span::secs(2);
 const START: Span = Span::secs(3600);
 /// The protocol version from which an OCF agent can be managed.
 const OCF_MINOR: u8 = 5;
+/// The protocol version from which the built-in agents manage MariaDB and Redis.
+const BUILT_IN_MINOR: u8 = 8;
 
 /// The keys that tell the nodes of a managed service apart.
 pub(super) const POLICY_KEYS: &[&str] = &[
@@ -58,12 +60,22 @@ impl Reader<'_> {
     }
 }
 
-/// Earlier releases accept a managed service with an OCF agent, but do not run it.
-pub(super) fn require_ocf_support(cluster: &mut Cluster) {
-    if cluster.managed().any(Service::is_ocf)
-        && cluster.newer.as_ref().is_none_or(|it| it.minor < OCF_MINOR)
+/// Earlier releases accept some of these services, but do not run them.
+pub(super) fn require_support_for_scores(cluster: &mut Cluster) {
+    let needed = cluster.managed().filter(|it| it.ranks_by_score).map(|service| {
+        let limits_lag = service.max_lag_bytes.is_some() || service.max_lag_age.is_some();
+        match service.is_ocf() {
+            true if limits_lag => {
+                (format!("a limit of lag for `{}`", service.agent), BUILT_IN_MINOR)
+            }
+            true => ("a managed OCF agent".to_owned(), OCF_MINOR),
+            false => (format!("a managed `{}`", service.agent), BUILT_IN_MINOR),
+        }
+    });
+    if let Some((what, minor)) = needed.max_by_key(|(_, minor)| *minor)
+        && cluster.newer.as_ref().is_none_or(|it| it.minor < minor)
     {
-        cluster.newer = Some(Newer { what: "a managed OCF agent".to_owned(), minor: OCF_MINOR });
+        cluster.newer = Some(Newer { what, minor });
     }
 }
 

@@ -50,9 +50,14 @@ impl Reader<'_> {
                     .help("put `drain` into the group that has the address");
             }
         }
+        // The meta-data of an OCF agent do not describe the built-in agent that replaces it.
+        let with = |action, replacements: &[&str]| {
+            let replacements = replacements.iter().map(ToString::to_string);
+            agents.agents_with(action).into_iter().chain(replacements).collect()
+        };
         PlannedWork {
-            preparing_agents: agents.agents_with(PREPARE),
-            draining_agents: agents.agents_with(DRAIN),
+            preparing_agents: with(PREPARE, &["ocf-mysql"]),
+            draining_agents: with(DRAIN, &["ocf-mysql", "ocf-redis"]),
             reboot: self.reboot(top).unwrap_or_default(),
             ..std::mem::take(&mut self.planned)
         }

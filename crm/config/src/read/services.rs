@@ -69,7 +69,6 @@ impl Reader<'_> {
 
         let mut service = Service {
             id: ServiceId::new(&entry.key),
-            agent,
             params: SortedMap::new(),
             nodes: Vec::new(),
             // An agent that can only report a role cannot be managed.
@@ -82,6 +81,8 @@ impl Reader<'_> {
             fall: service::FALL.default_value(),
             fixed_fall: section.entry(service::FALL.name).is_some(),
             short_status_timeout: false,
+            ranks_by_score: meta.ranks_by_score || matches!(agent.class, AgentClass::Ocf { .. }),
+            agent,
             on_stale: None,
             timeouts,
             interval,

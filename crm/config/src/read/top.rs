@@ -66,7 +66,7 @@ pub(crate) fn read_cluster(
     if !reader.places.has("heartbeat/tolerated_pause") {
         cluster.timing.tolerated_pause = crate::pauses::default_pause(&cluster);
     }
-    super::managed::require_ocf_support(&mut cluster);
+    super::managed::require_support_for_scores(&mut cluster);
     cluster.readiness = reader.readiness(&top, &cluster.groups);
     cluster.planned = reader.planned_work(&top, &cluster.groups);
     Some((cluster, reader.places))

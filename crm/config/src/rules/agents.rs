@@ -5,7 +5,7 @@ use crate::agents::{AgentCatalog, Lookup, Objection};
 use crate::ocf_agents::{CHECK_LEVEL, INSTANCE, STANDALONE};
 use crate::yaml_tree::shorten;
 use crm_collections::SortedMap;
-use crm_core::model::{AgentClass, AgentRef};
+use crm_core::model::{AgentClass, AgentRef, Service};
 use crm_metadata::{MetaData, committed};
 use crm_text::nearest;
 
@@ -66,7 +66,10 @@ impl Rulebook<'_> {
         path: &str,
         agent_path: &str,
     ) {
-        self.installed(catalog, agent, agent_path);
+        let is_replaced = |it: &Service| it.agent == *agent && it.is_ocf() && !it.runs_ocf_agent();
+        if !self.cluster.managed().any(is_replaced) {
+            self.installed(catalog, agent, agent_path);
+        }
         let description = self.agents.description(agent);
         if let Some(description) = &description {
             self.values(agent, &description.meta, params, path);

@@ -118,6 +118,9 @@ impl Rulebook<'_> {
             Support::Works => {}
         }
 
+        if !service.runs_ocf_agent() {
+            return;
+        }
         if service.max_lag_bytes.is_some() || service.max_lag_age.is_some() {
             self.findings
                 .new_error(at.clone(), format!("the lag of service `{id}` cannot be limited"))

@@ -3,8 +3,9 @@
 use super::Rulebook;
 use crate::descriptions::Descriptions;
 use crate::yaml_tree::shorten;
-use crm_core::model::{AgentClass, Follow, Service, ServiceKind};
+use crm_core::model::{AgentClass, Follow, Service, ServiceKind, SyncMode};
 use crm_core::placement::is_exclusive;
+use crm_metadata::SYNC;
 use crm_text::nearest;
 
 /// The roles that the exit codes of OCF's `monitor` stand for. A managed service has the same roles.
@@ -37,6 +38,7 @@ impl Rulebook<'_> {
             self.stale_hook_can_run(service);
             if service.is_managed() {
                 self.role_policy(service);
+                self.sync_is_supported(service);
             }
         }
         for group in &cluster.groups {
@@ -89,6 +91,37 @@ impl Rulebook<'_> {
                 .label("its agent only reports roles and cannot promote")
                 .help("set `kind: observed`, or omit `kind`");
         }
+    }
+
+    /// An agent with a score waits for one standby at most.
+    fn sync_is_supported(&mut self, service: &Service) {
+        if !service.ranks_by_score || service.sync == SyncMode::Off {
+            return;
+        }
+        let Service { id, agent, .. } = service;
+        let can_wait =
+            self.agents.description(agent).is_some_and(|it| it.meta.action(SYNC).is_some());
+        let (why, instead) = match service.nodes.len() {
+            _ if !can_wait => (
+                "it replicates asynchronously",
+                "set `sync: off`, and accept that a failover can lose writes",
+            ),
+            0..=2 => return,
+            _ => (
+                "it cannot tell which of several standbys has a commit",
+                "list two of the nodes in `nodes`, or set `sync: off`",
+            ),
+        };
+        self.findings
+            .new_error(
+                self.places.find(&format!("services/{id}/agent")),
+                format!(
+                    "`{agent}` cannot run service `{id}` with `sync: {}`",
+                    service.sync.as_str()
+                ),
+            )
+            .label(why)
+            .help(instead);
     }
 
     fn stale_hook_can_run(&mut self, service: &Service) {

@@ -194,11 +194,6 @@ fn every_layout_has_no_diagnostics_and_is_named_in_its_chapter() {
         // Without fencing, each group gets the warning that two nodes may hold it.
         let unfenced = checked.cluster.iter().filter(|cluster| cluster.fencing == Fencing::None);
         let expected = unfenced.flat_map(|it| &it.groups).filter(|it| it.is_stateless()).count();
-        // So does each managed OCF service, that it can lose writes.
-        let services = checked.cluster.iter().flat_map(|cluster| cluster.managed());
-        let expected = expected + services.filter(|service| service.is_ocf()).count();
-        // The OCF agent `mysql` cannot read its password from a file.
-        let expected = expected + text.matches("replication_passwd:").count();
         assert_eq!(checked.diagnostics.len(), expected, "{name}: {:?}", checked.diagnostics);
         let chapter = root_file(&format!("docs/layouts/{layout}.md"));
         assert!(chapter.contains(&format!("]({name})")), "{layout}.md does not name {name}");

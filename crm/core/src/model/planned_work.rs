@@ -68,5 +68,10 @@ impl PlannedWork {
 }
 
 fn is_among(agents: &SortedSet<String>, resource: &Resource) -> bool {
-    resource.agent.class == super::AgentClass::Own && agents.contains(&resource.agent.name)
+    match resource.agent.built_in_replacement().filter(|_| resource.options.is_managed) {
+        Some(name) => agents.contains(name),
+        None => {
+            resource.agent.class == super::AgentClass::Own && agents.contains(&resource.agent.name)
+        }
+    }
 }

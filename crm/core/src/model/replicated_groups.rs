@@ -4,14 +4,14 @@ use super::{Cluster, Group, Resource};
 use crate::types::id::NodeId;
 
 impl Cluster {
-    /// A managed database counts only under an OCF agent. PostgreSQL's own log shows what each
+    /// A managed database counts only if it ranks by score. PostgreSQL's own log shows what each
     /// copy has (R30).
     pub(crate) fn is_replicated(&self, group: &Group) -> bool {
         // LINBIT's agent reports nothing about its copies, but DRBD's handlers mark them.
         let is_mirrored =
             |it: &Resource| it.has_copies() || it.params.contains_key("drbd_resource");
         match self.managed_by(&group.id) {
-            Some(service) => service.is_ocf(),
+            Some(service) => service.ranks_by_score,
             None => group.resources.iter().any(is_mirrored),
         }
     }

@@ -56,6 +56,8 @@ pub struct ResourceOptions {
     pub fixed_stop_timeout: bool,
     /// The configuration shortens the timeout of `status`, which then also limits a silence.
     pub short_status_timeout: bool,
+    /// It is the server of a managed service.
+    pub is_managed: bool,
 }
 
 /// How long each action may take before it is killed and counts as failed.
@@ -90,6 +92,18 @@ pub enum OnFail {
 pub struct AgentRef {
     pub class: AgentClass,
     pub name: String,
+}
+
+impl AgentRef {
+    /// The built-in agent that runs a managed service in place of this OCF agent.
+    #[must_use]
+    pub fn built_in_replacement(&self) -> Option<&'static str> {
+        match (&self.class, self.name.as_str()) {
+            (AgentClass::Ocf { .. }, "mysql") => Some("ocf-mysql"),
+            (AgentClass::Ocf { .. }, "redis") => Some("ocf-redis"),
+            _ => None,
+        }
+    }
 }
 
 /// The families of agents.

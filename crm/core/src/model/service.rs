@@ -42,6 +42,9 @@ pub struct Service {
     /// See [`super::ResourceOptions::short_status_timeout`].
     #[serde(skip)]
     pub short_status_timeout: bool,
+    /// Its agent is an OCF agent, or its meta-data say so.
+    #[serde(skip)]
+    pub ranks_by_score: bool,
     pub sync: SyncMode,
     #[serde(default)]
     pub policy: RolePolicy,
@@ -72,6 +75,18 @@ impl Service {
         matches!(self.agent.class, AgentClass::Ocf { .. })
     }
 
+    /// Whether an OCF agent runs it, which reports nothing about the replication.
+    #[must_use]
+    pub fn runs_ocf_agent(&self) -> bool {
+        self.is_ocf() && self.agent.built_in_replacement().is_none()
+    }
+
+    /// Whether the successor of a stopped primary must have all of its log. MariaDB acknowledges
+    /// waiting commits when it is shut down, so there this holds with `sync` too.
+    pub(crate) fn checks_final_position(&self) -> bool {
+        self.sync == SyncMode::Off || self.ranks_by_score
+    }
+
     /// The group that stands for the primary of a managed service.
     #[must_use]
     pub fn group_id(&self) -> GroupId {
@@ -81,9 +96,9 @@ impl Service {
     /// The one resource of that group.
     #[must_use]
     pub fn server(&self) -> Resource {
-        // A promotion is quicker than a recovery, but without `sync` it can lose commits. The
-        // server of an OCF agent may lose more in a recovery, as Redis does.
-        let recovers = self.sync == SyncMode::Off && !self.is_ocf();
+        // A promotion is quicker than a recovery, but without `sync` it can lose commits. A
+        // server with a score may lose more in a recovery, as Redis does.
+        let recovers = self.sync == SyncMode::Off && !self.ranks_by_score;
         Resource {
             id: SERVER.into(),
             agent: self.agent.clone(),
@@ -95,6 +110,7 @@ impl Service {
             options: super::ResourceOptions {
                 validate: self.validate.clone(),
                 short_status_timeout: self.short_status_timeout,
+                is_managed: self.is_managed(),
                 ..Default::default()
             },
             check: self.check.clone(),

@@ -191,8 +191,9 @@ impl Candidates<'_> {
     fn lacks_final_writes(&self, copy: &CopyReport) -> bool {
         let is_final =
             |it: &CopyReport| self.ledger.vacant.is_some_and(|vacant| it.under >= vacant);
-        let applies =
-            self.service.sync == SyncMode::Off && is_final(copy) && self.primary_defect().is_none();
+        let applies = self.service.checks_final_position()
+            && is_final(copy)
+            && self.primary_defect().is_none();
         let old = self.primary_copy().filter(|old| applies && is_final(old));
         self.ledger.lacks_final_writes(copy)
             || old.and_then(CopyReport::shutdown_point).is_some_and(|end| copy.ends_before(&end))

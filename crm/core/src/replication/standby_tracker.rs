@@ -104,6 +104,7 @@ impl StandbyTracker {
                 caught_up: passed.and_then(|order| order.awaited.get(node)).copied(),
                 passed: passed.and_then(|order| order.since),
                 near: near.or(missing.then_some(false)),
+                barrier: None,
                 lag_bytes,
                 copied,
                 to_copy,
@@ -113,6 +114,26 @@ impl StandbyTracker {
             };
             self.streams.insert(node.clone(), stream);
         }
+    }
+
+    /// Like [`Self::read_status`] for a primary with a score, which knows only whether its commits
+    /// wait. The coordinator compares the barrier with each standby's own report.
+    pub(super) fn read_wait(&mut self, service: &Service, own: &NodeId, result: &OpResult) {
+        if !result.attributes.contains_key("position") {
+            return;
+        }
+        let awaits = result.attributes.get("awaits").map_or("", String::as_str);
+        let awaited = || awaits.split_whitespace();
+        self.applied.take_if(|applied| !applied.awaited.keys().map(NodeId::as_str).eq(awaited()));
+
+        let stream = |node: &NodeId| Stream {
+            awaited: awaited().any(|it| it == node.as_str()),
+            caught_up: self.applied.as_ref().and_then(|order| order.awaited.get(node)).copied(),
+            barrier: Some(self.barrier),
+            ..Stream::default()
+        };
+        let others = service.nodes.iter().filter(|node| *node != own);
+        self.streams = others.map(|node| (node.clone(), stream(node))).collect();
     }
 
     /// Remembers the position. Returns the one that the primary had `age` ago.

@@ -37,10 +37,27 @@ impl Evidence<'_> {
 
 /// A primary with a score does not report its standbys, so each one's own report counts. One that
 /// stops streaming keeps its entry until [`note_interruptions`] has ruled out the primary's death.
-pub(crate) fn self_reported(copy: Option<&CopyReport>, away: bool, service: &Service) -> Stream {
+/// `wait` is what the primary has reported about its commits.
+pub(crate) fn self_reported(
+    copy: Option<&CopyReport>,
+    wait: Option<&Stream>,
+    away: bool,
+    service: &Service,
+) -> Stream {
     let streaming = copy.filter(|copy| copy.streams);
-    let near = if away { Some(false) } else { streaming.map(|it| it.staleness(service).is_none()) };
-    Stream { streams: streaming.is_some(), near, ..Stream::default() }
+    // A failover loses only what the standby has not received, which its position shows.
+    let is_near = |it: &CopyReport| it.position.is_some() || it.staleness(service).is_none();
+    let near = if away { Some(false) } else { streaming.map(is_near) };
+
+    let received = streaming.and_then(|it| it.position);
+    Stream {
+        streams: streaming.is_some(),
+        near,
+        // The promotion has set the wait up, before the first status check.
+        awaited: wait.is_none_or(|it| it.awaited),
+        caught_up: wait.filter(|it| received >= it.barrier).and_then(|it| it.caught_up),
+        ..Stream::default()
+    }
 }
 
 /// Whether a standby has yet to fetch what it missed while it was away. The two reports are of
@@ -51,15 +68,18 @@ pub(crate) fn is_far_behind(copy: &CopyReport, primary: &CopyReport, service: &S
     written.0.saturating_sub(received.0) > max_bytes
 }
 
-/// With `sync: off`: notes in the record `next` which standbys have stopped streaming. A standby
-/// also stops streaming when the primary dies. So it counts as disconnected only once the primary
-/// has passed a status check that began under that record.
+/// With `sync: off` or a score: notes in the record `next` which standbys have stopped streaming.
+/// A standby also stops streaming when the primary dies. So it counts as disconnected only once the
+/// primary has passed a status check that began under that record.
 pub(crate) fn note_interruptions<'a>(
     ledger: &mut Ledger,
+    service: &Service,
     copy_of: impl Fn(&NodeId) -> Option<&'a CopyReport>,
     next: Stamp,
 ) {
-    let interrupted = ledger.all(SyncState::Near).filter_map(|node| {
+    let is_watched =
+        |node: &&NodeId| service.ranks_by_score || ledger.standing(node) == Some(SyncState::Near);
+    let interrupted = ledger.standbys.keys().filter(is_watched).filter_map(|node| {
         let noted = ledger.interrupted.get(node).copied();
         let since = copy_of(node).map_or(noted, |it| (!it.streams).then(|| noted.unwrap_or(next)));
         Some((node.clone(), since?))

@@ -21,6 +21,7 @@ pub(crate) fn managed_service(name: &str, nodes: &[NodeId], policy: RolePolicy) 
         rise: 1,
         fall: 1,
         fixed_fall: false,
+        ranks_by_score: false,
         short_status_timeout: false,
         sync: SyncMode::On,
         policy,

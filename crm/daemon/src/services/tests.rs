@@ -38,6 +38,7 @@ pub(super) fn service() -> Service {
         rise: 2,
         fall: 2,
         fixed_fall: false,
+        ranks_by_score: false,
         short_status_timeout: false,
         on_stale: None,
     }

@@ -1,7 +1,6 @@
 //! Probes the server with its command-line client, over the Unix socket.
 //!
-//! Credentials, if needed, come from an option file that only the client reads. They never appear
-//! in arguments, the environment or messages.
+//! A password is in an option file or in the client's environment, never in arguments or messages.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -30,14 +29,42 @@ pub(super) enum Answer {
     Failed(String),
 }
 
+#[derive(Clone)]
+pub(super) struct Account {
+    pub(super) user: String,
+    pub(super) password: String,
+}
+
+impl Account {
+    pub(super) fn log_in(&self, client: &mut Command) {
+        client.arg(format!("--user={}", self.user)).env("MYSQL_PWD", &self.password);
+    }
+}
+
 /// Finds the client program.
-pub(super) fn program() -> Result<PathBuf, Failure> {
-    CLIENTS.iter().find_map(child::find_tool).ok_or_else(|| {
+pub(super) fn program(instance: &Instance) -> Result<PathBuf, Failure> {
+    tool(instance, instance.client_program.as_deref().map_or(CLIENTS, |name| [name; 2]))
+}
+
+/// Finds a program by its name in MariaDB or in MySQL, first beside a configured server.
+pub(super) fn tool(instance: &Instance, names: [&str; 2]) -> Result<PathBuf, Failure> {
+    let server = instance.program.as_deref().map(Path::new).filter(|it| it.is_absolute());
+    let find = |name: &str| {
+        let beside = server.map(|it| it.with_file_name("../bin").join(name));
+        let path = Some(PathBuf::from(name)).filter(|it| it.is_absolute()).or(beside);
+        path.filter(|it| child::is_executable(it)).or_else(|| child::find_tool(name))
+    };
+    names.into_iter().find_map(find).ok_or_else(|| {
         Failure::installed(format!(
-            "the client {} was not found; install mariadb-client or mysql-client",
-            CLIENTS.join(" or ")
+            "the program {} was not found; install mariadb-client or mysql-client",
+            names.join(" or ")
         ))
     })
+}
+
+/// A stalled server accepts no connection once its queue is full.
+pub(super) fn is_queue_full(instance: &Instance) -> bool {
+    open_handles::listener_at(&instance.socket).is_err_and(|it| it.kind() == ErrorKind::WouldBlock)
 }
 
 /// Probes the server once.
@@ -56,11 +83,7 @@ pub(super) fn ask(instance: &Instance, asked: &ServerProcesses<'_>, deadline: De
                 instance.socket.display()
             )),
         },
-        // A stalled server accepts no connection once its queue is full.
-        Answer::NotListening(text) => match open_handles::listener_at(&instance.socket) {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => Answer::Hangs(text),
-            _ => Answer::NotListening(text),
-        },
+        Answer::NotListening(text) if is_queue_full(instance) => Answer::Hangs(text),
         answer => answer,
     }
 }
@@ -98,23 +121,29 @@ pub(super) fn execute(
 }
 
 fn command(instance: &Instance, statements: &str, deadline: Deadline) -> Result<Command, Failure> {
+    let mut command = local_command(instance, deadline)?;
+    command.args(["--skip-column-names", "--execute", statements]);
+    Ok(command)
+}
+
+/// The client, logged in through the server's socket.
+pub(super) fn local_command(instance: &Instance, deadline: Deadline) -> Result<Command, Failure> {
     let given = deadline.remaining().as_secs_f32().ceil();
-    let mut command = Command::new(program()?);
+    let mut command = Command::new(program(instance)?);
+    command.env_remove("MYSQL_PWD").env_remove("MYSQL_HOST");
     // The option for the defaults file must be the first argument.
     match &instance.client_options {
         Some(file) => command.arg(format!("--defaults-file={}", file.display())),
         None => command.args(["--no-defaults", "--user=root"]),
     };
+    instance.account.iter().for_each(|account| account.log_in(&mut command));
     command
-        .args(["--protocol=socket", "--batch", "--skip-column-names", "--skip-reconnect"])
+        .args(["--protocol=socket", "--batch", "--skip-reconnect"])
         // The server that answers could otherwise ask for any file that root may read.
         .arg("--local-infile=0")
         // It must not end before the deadline, or a silent server would look like an error.
         .arg(format!("--connect-timeout={}", given + 1.0))
-        .arg(format!("--socket={}", instance.socket.display()))
-        .args(["--execute", statements])
-        .env_remove("MYSQL_PWD")
-        .env_remove("MYSQL_HOST");
+        .arg(format!("--socket={}", instance.socket.display()));
     Ok(command)
 }
 
@@ -144,7 +173,7 @@ fn run_query(instance: &Instance, deadline: Deadline) -> Answer {
 }
 
 /// Classifies a failure by the client's error number, which does not depend on the language.
-fn classify(output: &str, summary: &str, socket: &Path) -> Answer {
+pub(super) fn classify(output: &str, summary: &str, socket: &Path) -> Answer {
     match error_number(output) {
         // Too many connections, or access denied.
         Some(1040 | 1044 | 1045 | 1203 | 1226 | 1227 | 1251 | 1524 | 1698 | 1862) => {
@@ -159,7 +188,7 @@ fn classify(output: &str, summary: &str, socket: &Path) -> Answer {
 
 /// An error that the server sends before the TLS handshake is quoted in the client's own error
 /// 2002, as in `…: 1040 - Too many connections`.
-pub(crate) fn error_number(output: &str) -> Option<u32> {
+pub(super) fn error_number(output: &str) -> Option<u32> {
     let (_, error) = output.split_once("ERROR ")?;
     let (error, number) = (error.lines().next()?, error.split([' ', ':']).next()?.parse().ok()?);
     let quoted = || error.split(": ").find_map(|it| it.split_once(" - ")?.0.parse().ok());

@@ -60,7 +60,7 @@ pub(super) fn check_access(instance: &Instance) -> Outcome {
     }
 }
 
-fn holds_a_database(datadir: &Path) -> bool {
+pub(super) fn holds_a_database(datadir: &Path) -> bool {
     SYSTEM_TABLES.iter().any(|sign| datadir.join(sign).exists())
 }
 

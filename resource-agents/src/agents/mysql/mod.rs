@@ -2,10 +2,12 @@
 //!
 //! An instance is identified by its data directory. Start waits until the server answers a query on
 //! its socket. Stop succeeds once no server uses the directory, including servers that we did not
-//! start. A data directory is never created, initialised or repaired.
+//! start. In a group, a data directory is never created, initialised or repaired. `managed` has what
+//! a service with replicas adds.
 
 pub(crate) mod client;
 mod datadir;
+pub(crate) mod managed;
 mod planned_move;
 mod servers;
 mod stale_files;
@@ -20,8 +22,11 @@ use std::path::PathBuf;
 use crate::agents::Agent;
 use crate::confinement::apparmor_denial;
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
+use crate::replicated::actions;
 use crate::shared::child;
 use crate::supervised::shell_words;
+
+const MOVE_ACTIONS: [&str; 3] = [PREPARE, UNPREPARE, DRAIN];
 
 pub(crate) struct Mysql;
 
@@ -36,10 +41,10 @@ impl Agent for Mysql {
             long_description:
                 "One instance, identified by its data directory, socket and port. It counts as \
              started when it answers a query on its socket, and as stopped when no server uses \
-             the data directory. The data directory is never created or initialised."
+             the data directory. MariaDB can also run as a managed service with replicas."
                     .to_owned(),
             primary: Some("datadir".to_owned()),
-            parameters: vec![
+            parameters: [
                 Parameter::new("datadir", Kind::Path, "The data directory")
                     .claim(ClaimKind::Directory)
                     .required()
@@ -104,8 +109,13 @@ impl Agent for Mysql {
                     "How long it may take to shut down before it is killed; by default 80% of the \
                  stop's timeout",
                 ),
-            ],
-            actions: MetaData::usual_actions_and(&[PREPARE, UNPREPARE, DRAIN]),
+            ]
+            .into_iter()
+            .chain(managed::parameters())
+            .collect(),
+            roles: true,
+            ranks_by_score: true,
+            actions: MetaData::usual_actions_and(&[&managed::ACTIONS[..], &MOVE_ACTIONS].concat()),
             never_stateless: true,
             units: ["mariadb", "mysql", "mysqld"].map(String::from).into(),
             listens: Some(Listens {
@@ -131,6 +141,9 @@ impl Agent for Mysql {
             return Ok(());
         }
         let instance = Instance::new(&call.parameters)?;
+        if call.context.roles.peers.is_some() {
+            return actions::run(call, &managed::Server::new(call, instance));
+        }
         match call.action {
             Action::MetaData => Ok(()),
             Action::Start => start::start(call, &instance),
@@ -142,17 +155,12 @@ impl Agent for Mysql {
     }
 
     fn run_optional(action: &str, call: &Call) -> Outcome {
-        let instance = Instance::new(&call.parameters)?;
-        match action {
-            PREPARE => planned_move::prepare(call, &instance),
-            UNPREPARE => planned_move::restore_settings(call, &instance),
-            _ => planned_move::drain(call, &instance),
-        }
+        managed::Server::new(call, Instance::new(&call.parameters)?).run_optional(action)
     }
 }
 
 /// The instance as configured.
-#[derive(Debug)]
+#[derive(Clone)]
 pub(crate) struct Instance {
     datadir: PathBuf,
     mount: Option<PathBuf>,
@@ -164,7 +172,10 @@ pub(crate) struct Instance {
     options: Vec<String>,
     user: String,
     program: Option<String>,
+    client_program: Option<String>,
     client_options: Option<PathBuf>,
+    /// The agent's login, if it is neither root nor in `client_options`.
+    account: Option<client::Account>,
     log_file: Option<PathBuf>,
 }
 
@@ -210,7 +221,9 @@ impl Instance {
             options,
             user: parameters.text("user").unwrap_or("mysql").to_owned(),
             program: parameters.text("program").map(str::to_owned),
+            client_program: None,
             client_options: path("client_options"),
+            account: None,
             log_file: path("log_file"),
             datadir,
         })
@@ -233,6 +246,11 @@ impl Instance {
         })
     }
 
+    /// The option for the server's own file. It must be the first argument.
+    fn defaults_file(&self) -> Option<String> {
+        self.config.as_ref().map(|config| format!("--defaults-file={}", config.display()))
+    }
+
     fn check_confinement(&self) -> Outcome {
         let denial = apparmor_denial(&self.program()?, &self.datadir);
         denial.map_or(Ok(()), |denial| Err(Failure::installed(denial)))
@@ -244,9 +262,9 @@ impl Instance {
             self.program()?;
             self.check_confinement()?;
         }
-        client::program()?;
+        client::program(self)?;
         crate::supervised::user::User::find(&self.user)?;
-        call.require_files(&["config", "client_options"])?;
+        call.require_files(&["config", "client_options", "password_file"])?;
         if call.context.absent.is_on_standby() {
             self.check_port_is_free(call)?;
         }

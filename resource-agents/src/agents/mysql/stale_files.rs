@@ -39,10 +39,7 @@ fn x_plugin_socket(instance: &Instance, deadline: Deadline) -> Option<PathBuf> {
     instance.datadir.join("mysql.ibd").metadata().ok()?;
     // Have the server print the options from its option files, and exit.
     let mut command = Command::new(instance.program().ok()?);
-    if let Some(config) = &instance.config {
-        command.arg(format!("--defaults-file={}", config.display()));
-    }
-    command.arg("--print-defaults");
+    command.args(instance.defaults_file()).arg("--print-defaults");
     let printed = child::run_for_output(&mut command, deadline.at_most(PROBE_TIMEOUT), MAX_OUTPUT);
     let printed = printed.map(|(_, output)| output).unwrap_or_default();
     let options = printed.split_whitespace().chain(instance.options.iter().map(String::as_str));

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 /// Whether the agent's meta-data list this optional action.
 pub(super) fn supports(subject: &Subject, action: &str) -> bool {
-    describe(&subject.service.agent).is_some_and(|meta| meta.action(action).is_some())
+    let agent = &subject.service.agent;
+    let meta = agent.built_in_replacement().map_or_else(|| describe(agent), crm_agents::meta_data);
+    meta.is_some_and(|meta| meta.action(action).is_some())
 }
 
 /// Returns the agent's output.
@@ -36,11 +38,12 @@ fn call(subject: &Subject, action: &str, out: Stdio, limit: Duration) -> Result<
     }
     let failed =
         |error| Failure::failed(format!("cannot call the agent {}: {error}", service.agent));
-    let mut command = match added_program(&service.agent.name) {
+    let name = service.agent.built_in_replacement().unwrap_or(&service.agent.name);
+    let mut command = match added_program(name) {
         Some(program) => Command::new(program),
         None => {
             let mut command = Command::new(std::env::current_exe().map_err(failed)?);
-            command.arg0("crm-agent").arg(&service.agent.name);
+            command.arg0("crm-agent").arg(name);
             command
         }
     };

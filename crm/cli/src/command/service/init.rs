@@ -21,8 +21,9 @@ pub(super) fn run(
     if subject.managed()?.ledger.is_none() {
         let mut faults = check_here(&subject, consent, true)?;
         faults.extend(check_others(&mut subject, &others)?);
-        // An OCF agent has no inspection, so only its status shows a fault on this node.
-        let copy = subject.managed()?.copies.remove(&own).filter(|_| subject.service.is_ocf());
+        // An agent with a score has no inspection, so only its status shows a fault on this node.
+        let copy =
+            subject.managed()?.copies.remove(&own).filter(|_| subject.service.ranks_by_score);
         faults.extend(copy.and_then(|copy| copy.unfit).map(|why| format!("{own}: {why}")));
         refuse(&faults, "the cluster has not taken the server over")?;
     }

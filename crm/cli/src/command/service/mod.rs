@@ -31,7 +31,8 @@ pub(crate) fn run(
         ServiceCommand::Init { service, consent } => init::run(open(&service)?, consent, output),
         ServiceCommand::Status { service, json: true } => output.json(&open(&service)?.status()?),
         ServiceCommand::Status { service, json: false } => {
-            output.text(&managed(&open(&service)?.status()?))
+            let mut subject = open(&service)?;
+            output.text(&managed(&subject.status()?, &subject.session.background()))
         }
         ServiceCommand::Restart(args) => restart::run(open(&args.service)?, &args, output),
         ServiceCommand::Rejoin { service, node, consent } => {
@@ -113,7 +114,7 @@ fn promote(
     if let Some((what, _)) = rollback(&id, &seen) {
         say(what);
         say(match restored {
-            _ if subject.service.is_ocf() => {
+            _ if subject.service.runs_ocf_agent() => {
                 format!("clients get the data of {node}, and the other copies have to be replaced")
             }
             true => format!(
@@ -126,7 +127,8 @@ fn promote(
         agree(consent, &format!("go on with the data of {node}?"))?;
     } else if let Some(old) = ledger.map(|ledger| &ledger.primary) {
         say(format!("{node}: {}", state(&seen, &node)));
-        let fate = if subject.service.is_ocf() { "may discard them" } else { "keeps them aside" };
+        let fate =
+            if agent::supports(&subject, "lost") { "keeps them aside" } else { "may discard them" };
         say(format!(
             "clients lose every commit that {old} has and {node} lacks; if {old} returns, it {fate}"
         ));

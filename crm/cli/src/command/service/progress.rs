@@ -4,7 +4,7 @@ use super::target::Subject;
 use crate::output::{Failure, Output, say};
 use crm_api::Exit;
 use crm_api::formatting::lasting;
-use crm_api::replication::{bytes, state, stream};
+use crm_api::replication::{bytes, state, state_with_progress, stream};
 use crm_collections::SortedMap;
 use crm_core::data::replication::{Server, Stream};
 use crm_core::types::id::NodeId;
@@ -39,8 +39,10 @@ pub(super) fn until_ready(
                 output.line(format!("{node} is a standby: {}", state(&seen, node)))
             });
         }
+        let background = subject.session.background();
         for node in nodes {
-            let (watched, text) = (watched.entry(node).or_default(), state(&seen, node));
+            let text = state_with_progress(&subject.service.id, &seen, node, &background);
+            let watched = watched.entry(node).or_default();
             if watched.last_printed != text {
                 let pace = stream(&seen, node).and_then(|stream| watched.pace(stream));
                 say(format!("  {node}: {text}{}", pace.unwrap_or_default()));

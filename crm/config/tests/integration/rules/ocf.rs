@@ -14,10 +14,12 @@ fn an_ocf_agent_is_managed_only_with_sync_off_and_by_upgraded_nodes() {
     };
     assert_eq!(read("redis"), (0, None));
     assert_eq!(read("redis, sync: off"), (1, Some(5)));
-    assert!(warnings(&text("redis, sync: off")).concat().contains("can lose acknowledged writes"));
+    let loses_writes = |keys| warnings(&text(keys)).concat().contains("can lose acknowledged");
+    assert!(loses_writes("Stateful, sync: off") && !loses_writes("redis, sync: off"));
     assert!(
-        errors(&text("redis, sync: off, max_lag: 1MiB")).concat().contains("cannot be limited")
+        errors(&text("Stateful, sync: off, max_lag: 1MiB")).concat().contains("cannot be limited")
     );
+    assert_eq!(read("redis, sync: off, max_lag: 1MiB"), (1, Some(8)));
     assert_eq!(read("mysql, sync: off"), (1, Some(5)));
     for refused in ["galera, sync: off", "mariadb, sync: off"] {
         assert!(errors(&text(refused)).concat().contains("cannot run the managed service"));
@@ -41,4 +43,17 @@ fn instance_names_are_unique_and_agents_that_need_pacemaker_are_named() {
         1
     );
     assert_eq!(cluster.newer.map(|newer| newer.minor), Some(5));
+}
+
+#[test]
+fn a_managed_mariadb_needs_upgraded_nodes_and_waits_for_one_standby_only() {
+    let text = |keys: &str| {
+        let nodes = NODES.replace("}}\n", "}, c: {links: [10.0.0.3, 10.1.0.3]}}\n");
+        format!("{nodes}fencing: none\nservices: {{db: {{agent: mysql, datadir: /d, {keys}}}}}\n")
+    };
+    for keys in ["nodes: [a, b]", "sync: off"] {
+        let cluster = parse(&format!("cluster: x\n{}", text(keys))).unwrap();
+        assert_eq!(cluster.newer.map(|newer| newer.minor), Some(8), "{keys}");
+    }
+    assert!(errors(&text("sync: required")).concat().contains("with `sync: required`"));
 }

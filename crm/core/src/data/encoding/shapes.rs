@@ -123,6 +123,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("CopyReport", "", 22, 5),
     ("CopyReport", "", 24, 7),
     ("Stream", "", 8, 4),
+    ("Stream", "", 10, 8),
     ("ManagedStatus", "", 6, 4),
     ("ManagedStatus", "", 9, 5),
     ("GroupStatus", "", 16, 4),

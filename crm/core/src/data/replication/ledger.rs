@@ -1,5 +1,6 @@
 //! The ledger: the record's facts about one managed service.
 
+use super::SOME_DATA;
 use super::progress::{LogPoint, Progress, Rollback};
 use super::replica_report::{CopyReport, Data, Position};
 use super::restart_run::RestartRun;
@@ -60,11 +61,11 @@ pub struct Ledger {
     /// primary does not replace it: a standby that was away must still begin where the primary did.
     /// Only [`CopyReport::republished`] does.
     pub published: Option<String>,
-    /// With `sync: off`: standbys that count but have stopped streaming, each with the record that
-    /// noted it. The cause may be the primary's death, until the primary passes a later check.
+    /// With `sync: off` or a score: standbys that count but have stopped streaming, each with the
+    /// record that noted it. The cause may be the primary's death, until it passes a later check.
     pub interrupted: SortedMap<NodeId, Stamp>,
-    /// With `sync: off`: where the log of a primary ends that was stopped on purpose. Its successor
-    /// must have all of it, also after the primary's node has left.
+    /// With `sync: off` or a score: where the log of a primary ends that was stopped on purpose.
+    /// Its successor must have all of it, also after the primary's node has left.
     pub final_position: Option<LogPoint>,
     /// For each other node: the primary's data position in the last record in which that node's
     /// standby counted. Empty unless the agent reports data positions.
@@ -169,7 +170,8 @@ impl Ledger {
 
     /// Whether a standby that no longer counts has yet to regain the data that it once had.
     pub(crate) fn has_fallen_back(&self, node: &NodeId, copy: &CopyReport) -> bool {
-        let positions = copy.data_position.zip(self.data_positions.get(node));
+        let found = copy.data_position.filter(|found| *found != SOME_DATA);
+        let positions = found.zip(self.data_positions.get(node));
         self.standing(node).is_none() && positions.is_some_and(|(found, known)| found < *known)
     }
 

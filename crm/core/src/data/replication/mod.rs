@@ -24,6 +24,10 @@ pub use settings_report::SettingsReport;
 pub(crate) use sync_quorum::SyncOrder;
 pub use sync_quorum::SyncQuorum;
 
+/// The data position of a copy whose age is unknown, such as one that has not followed this primary
+/// yet. Only an empty copy is known to have less.
+pub(crate) const SOME_DATA: u64 = 1;
+
 /// The role of the node that takes writes.
 pub const PRIMARY: &str = "primary";
 

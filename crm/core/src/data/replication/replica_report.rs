@@ -143,6 +143,8 @@ pub struct Stream {
     /// R32: the primary waits as this record says, and the standby has all that was written
     /// before.
     pub passed: Option<Stamp>,
+    /// With a score: the position that the standby must also report before `caught_up` counts.
+    pub barrier: Option<Position>,
 }
 
 impl CopyReport {
@@ -193,6 +195,13 @@ impl CopyReport {
             settings: SettingsReport::read(&result.attributes),
             ..CopyReport::default()
         }
+    }
+
+    /// Whether its agent can replace the data with a new copy. One with a score shows that by
+    /// always reporting `renewed`.
+    #[must_use]
+    pub fn can_be_renewed(&self) -> bool {
+        self.score.is_none() || self.renewed.is_some()
     }
 
     /// How far its log reaches.

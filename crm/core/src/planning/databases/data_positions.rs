@@ -7,16 +7,14 @@
 
 use super::{CopyReports, Situations};
 use crate::data::record::{GrantState, Record};
-use crate::data::replication::{CopyReport, Ledger, LogPoint, Position, Rollback, Server};
+use crate::data::replication::{
+    CopyReport, Ledger, LogPoint, Position, Rollback, SOME_DATA, Server,
+};
 use crate::data::status::event::EventData;
-use crate::model::Service;
+use crate::model::{Service, SyncMode};
 use crate::placement::NodeSituation;
 use crate::planning::failures::forget_failures;
 use crate::types::id::NodeId;
-
-/// Stands for the position of a copy that has not followed this primary yet, such as that of the
-/// former primary. Only an empty primary is known to have less.
-pub(super) const SOME_DATA: u64 = 1;
 
 /// Takes in the data position of the primary. Returns an event if it went back in time.
 pub(super) fn check_data_positions(
@@ -127,24 +125,16 @@ fn newest_standby(ledger: &Ledger, copies: &CopyReports<'_>) -> Option<(u64, Nod
 fn resolve_rollback(next: &mut Record, service: &Service, copies: &CopyReports<'_>) -> Option<()> {
     let group = service.group_id();
     let ledger = next.ledgers.get(&service.id)?;
-    let (found, vacant) = (ledger.rollback?.found.position.0, ledger.vacant?);
+    let found = ledger.vacant.and(ledger.rollback)?.found.position.0;
     let (newest, node) = newest_standby(ledger, copies)?;
 
-    let has_answered = copies.get(&node).copied().flatten().is_some_and(|copy| {
-        copy.data_position.is_some() && (copy.under >= vacant || copy.server == Server::Starting)
-    });
-    let can_take_over = has_answered
-        && ledger.standing(&node).is_some()
-        && !service.policy.never_promote.contains(&node)
-        && !next.intents.empties(&node)
-        && !next.needs_full_resync(&group, &node);
     // A clean stop loses nothing, so an operator may have restored these older data.
     let may_be_deliberate = found > 0 && ledger.final_position.is_some();
 
     // The data of a stopped service may be replaced. Its next start compares them again.
     let chosen = if newest <= found || next.intents.stops(&group) {
         ledger.primary.clone()
-    } else if can_take_over && !may_be_deliberate {
+    } else if can_take_over(next, service, copies, &node) && !may_be_deliberate {
         node
     } else {
         return None;
@@ -158,4 +148,56 @@ fn resolve_rollback(next: &mut Record, service: &Service, copies: &CopyReports<'
     }
     forget_failures(next, &group, &chosen);
     Some(())
+}
+
+/// With `sync: off`: a standby that has restarted too takes over from a primary that has crashed
+/// and cannot start. Nothing shows that it has the last writes, which any failover may lose.
+pub(super) fn replace_broken_primary(
+    next: &mut Record,
+    service: &Service,
+    copies: &CopyReports<'_>,
+) -> Option<()> {
+    let ledger = next.ledgers.get(&service.id).filter(|it| it.opened && it.rollback.is_none())?;
+    let primary = copies.get(&ledger.primary).copied().flatten()?;
+    let is_broken = primary.server == Server::Stopped
+        && primary.under >= ledger.vacant?
+        && (primary.unfit.is_some() || ledger.defect(primary).is_some());
+    let has_crashed = service.sync == SyncMode::Off && ledger.final_position.is_none();
+
+    let (newest, node) = newest_standby(ledger, copies)?;
+    let standby = copies.get(&node).copied().flatten()?;
+    // A standby that has restarted is unfit without a fault. Any other needs no exception.
+    let is_intact = standby.unfit.is_some()
+        && standby.problem.is_none()
+        && ledger.data_positions.get(&node).is_some_and(|known| newest >= *known);
+    let is_wanted = !next.intents.stops(&service.group_id());
+    if !(is_broken && has_crashed && is_intact && is_wanted) {
+        return None;
+    }
+
+    can_take_over(next, service, copies, &node).then_some(())?;
+    let ledger = next.ledgers.get_mut(&service.id)?;
+    ledger.hand_to(&node, service, next.stamp);
+    ledger.chosen_position = Some(newest);
+    forget_failures(next, &service.group_id(), &node);
+    Some(())
+}
+
+/// Whether this standby counted until the primary's end, and has reported its data since.
+fn can_take_over(
+    next: &Record,
+    service: &Service,
+    copies: &CopyReports<'_>,
+    node: &NodeId,
+) -> bool {
+    let Some(ledger) = next.ledgers.get(&service.id) else { return false };
+    let has_answered = copies.get(node).copied().flatten().is_some_and(|copy| {
+        let is_current = Some(copy.under) >= ledger.vacant || copy.server == Server::Starting;
+        copy.data_position.is_some() && is_current
+    });
+    has_answered
+        && ledger.standing(node).is_some()
+        && !service.policy.never_promote.contains(node)
+        && !next.intents.empties(node)
+        && !next.needs_full_resync(&service.group_id(), node)
 }

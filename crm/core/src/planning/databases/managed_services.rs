@@ -1,14 +1,14 @@
 //! Managed services in the next record: which node may be the primary, and which standby is in
 //! sync.
 
-use super::data_positions::{SOME_DATA, check_chosen_position, check_data_positions};
+use super::data_positions::{check_chosen_position, check_data_positions, replace_broken_primary};
 use super::primary_report::note_primary_report;
-use super::{CopyReports, Situations};
+use super::{CopyReports, Replicas, Situations};
 use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
-use crate::data::replication::{Ledger, Progress, Server};
+use crate::data::replication::{Ledger, Progress, SOME_DATA, Server};
 use crate::data::status::event::{Event, EventData};
-use crate::model::{Cluster, Service, SyncMode};
+use crate::model::{Cluster, Service};
 use crate::outbox::Outbox;
 use crate::placement::NodeSituation;
 use crate::planning::effect::Effect;
@@ -36,6 +36,7 @@ pub(crate) fn elect_primaries(
     next: &mut Record,
     nodes: &Situations,
     to_reboot: &SortedMap<NodeId, String>,
+    lagging: &Replicas,
     out: &mut Outbox<Effect>,
 ) -> SortedMap<GroupId, Election> {
     let view = scene.view;
@@ -71,7 +72,7 @@ pub(crate) fn elect_primaries(
             notices.extend(check_chosen_position(next, service, &copies));
             notices.extend(check_data_positions(next, service, &copies, nodes));
         }
-        let reported = note_primary_report(next, service, &copies, nodes, upgraded);
+        let reported = note_primary_report(next, service, &copies, nodes, lagging, upgraded);
         if reported.is_some() && view.all_understand(KNOWS_PUBLISHED) {
             note_published(next, service, &copies);
         }
@@ -79,9 +80,10 @@ pub(crate) fn elect_primaries(
             if reported.is_some()
                 && let Some(ledger) = next.ledgers.get_mut(&service.id)
             {
-                note_interruptions(ledger, |node| *copies.get(node)?, next.stamp);
+                note_interruptions(ledger, service, |node| *copies.get(node)?, next.stamp);
             }
             note_primary_stop(next, service, &copies);
+            replace_broken_primary(next, service, &copies);
         }
         if view.all_understand(KNOWS_SHUTDOWN_POINT) {
             note_shutdown_point(next, service, &copies);
@@ -198,13 +200,12 @@ fn note_republished(next: &mut Record, service: &Service, copies: &CopyReports<'
     }
 }
 
-/// With `sync: off`: records what the successor of a primary must have, so that only a failure can
-/// lose writes.
+/// Records what the successor of a primary must have, so that only a failure can lose writes.
 fn note_primary_stop(next: &mut Record, service: &Service, copies: &CopyReports<'_>) {
     let Some(ledger) = next.ledgers.get_mut(&service.id) else { return };
     let group = service.group_id();
     let state = next.grants.get(&group).map(|grant| grant.state);
-    if service.sync != SyncMode::Off || !ledger.opened || state == Some(GrantState::Held) {
+    if !service.checks_final_position() || !ledger.opened || state == Some(GrantState::Held) {
         return;
     }
 

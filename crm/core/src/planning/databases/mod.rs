@@ -15,14 +15,12 @@ pub(crate) use managed_services::{
 
 use crate::data::record::Record;
 use crate::data::replication::{CopyReport, Position};
-use crate::outbox::Outbox;
 use crate::placement::NodeSituation;
-use crate::planning::effect::Effect;
 use crate::planning::scene::Scene;
 use crate::planning::wake_up::WakeUp;
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
-use replica_lag::ReplicaLag;
+use replica_lag::{ReplicaLag, Replicas};
 
 type Situations = SortedMap<NodeId, NodeSituation>;
 /// The online nodes of a service, each with its last report.
@@ -37,15 +35,15 @@ pub(crate) struct Databases {
 }
 
 impl Databases {
-    /// Stops counting the replicas that are far behind. Call it before the election.
-    pub(crate) fn drop_lagging_replicas(
+    /// The replicas that exceed a limit of lag, for [`elect_primaries`].
+    pub(crate) fn lagging_replicas(
         &mut self,
         scene: Scene<'_>,
-        next: &mut Record,
+        next: &Record,
         wake_up: &mut WakeUp,
-        out: &mut Outbox<Effect>,
-    ) {
-        self.replica_lag.drop_lagging_replicas(scene, next, out);
-        wake_up.at(self.replica_lag.next_due());
+    ) -> Replicas {
+        let lagging = self.replica_lag.update(scene, next);
+        wake_up.at(self.replica_lag.next_due(scene.now()));
+        lagging
     }
 }

@@ -1,6 +1,6 @@
 //! Takes the report of a serving primary into its ledger: the promotion, and the standbys that count.
 
-use super::{CopyReports, Situations};
+use super::{CopyReports, Replicas, Situations};
 use crate::data::record::{GrantState, Record};
 use crate::data::replication::{CopyReport, Ledger, Progress, Server, Stream, SyncState};
 use crate::data::status::event::EventData;
@@ -17,6 +17,7 @@ pub(super) fn note_primary_report(
     service: &Service,
     copies: &CopyReports<'_>,
     nodes: &Situations,
+    lagging: &Replicas,
     upgraded: bool,
 ) -> Option<Vec<EventData>> {
     let group = service.group_id();
@@ -53,7 +54,7 @@ pub(super) fn note_primary_report(
     });
     ledger.renew.retain(|node, asked| {
         let done = copy_of(node)
-            .is_some_and(|copy| copy.score.is_some() || copy.renewed == Some(asked.to_string()));
+            .is_some_and(|copy| !copy.can_be_renewed() || copy.renewed == Some(asked.to_string()));
         service.nodes.contains(node) && !done
     });
 
@@ -71,8 +72,12 @@ pub(super) fn note_primary_report(
             let has_fallen_back = copy.is_some_and(|copy| ledger.has_fallen_back(node, copy));
             let is_catching_up = ledger.standing(node).is_none()
                 && copy.is_some_and(|copy| is_far_behind(copy, primary, service));
-            let is_unready = is_away(ledger, node) || has_fallen_back || is_catching_up;
-            streams.insert(node.clone(), self_reported(copy, is_unready, service));
+            let lags = is_catching_up || lagging.contains(&(service.id.clone(), node.clone()));
+            let is_unready = is_away(ledger, node) || has_fallen_back || lags;
+            streams.insert(
+                node.clone(),
+                self_reported(copy, primary.standbys.get(node), is_unready, service),
+            );
         }
     }
 

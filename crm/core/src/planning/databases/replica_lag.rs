@@ -1,24 +1,31 @@
-//! Stops counting a replica that stays connected, but falls far behind a primary with a score.
+//! Finds the replicas that stay connected to an asynchronous primary with a score, but fall behind.
 //!
 //! Such a primary does not report its standbys. The two nodes read their positions at different
 //! times, so a replica is judged by a position that the primary had well before its own check.
 
 use crate::data::record::{GrantState, Record};
 use crate::data::replication::{Position, Server};
-use crate::data::status::event::{Event, EventData};
-use crate::model::Service;
-use crate::outbox::Outbox;
-use crate::planning::effect::Effect;
+use crate::model::{Service, SyncMode};
 use crate::planning::scene::Scene;
 use crate::types::id::{NodeId, ServiceId};
 use crate::types::time::Time;
-use crm_collections::SortedMap;
+use crm_collections::{SortedMap, SortedSet};
 
-/// The replicas that count, and seem to be far behind.
+pub(crate) type Replicas = SortedSet<(ServiceId, NodeId)>;
+
+/// The replicas that seem to be behind.
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct ReplicaLag(SortedMap<(ServiceId, NodeId), Target>);
+pub(super) struct ReplicaLag(SortedMap<(ServiceId, NodeId, Limit), Target>);
 
-/// A position of the primary that a replica has to come close to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Limit {
+    /// `max_lag`
+    Bytes,
+    /// `max_lag_age`
+    Age,
+}
+
+/// A position of the primary that a replica has to reach, or to come close to.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Target {
     position: Position,
@@ -26,48 +33,42 @@ struct Target {
 }
 
 impl ReplicaLag {
-    pub(crate) fn drop_lagging_replicas(
-        &mut self,
-        scene: Scene<'_>,
-        next: &mut Record,
-        out: &mut Outbox<Effect>,
-    ) {
-        let mut before = std::mem::take(&mut self.0);
-        for service in scene.cluster.managed() {
+    /// Returns the replicas that have missed a target, and have not reached it since.
+    pub(super) fn update(&mut self, scene: Scene<'_>, next: &Record) -> Replicas {
+        let (mut before, mut lagging) = (std::mem::take(&mut self.0), Replicas::new());
+        for service in scene.cluster.managed().filter(|it| it.sync == SyncMode::Off) {
             let Some(written) = primary_position(scene, next, service) else { continue };
-            let Some(ledger) = next.ledgers.get_mut(&service.id) else { continue };
             let (max_bytes, max_age) = service.lag_limits();
-            let due = scene.now() + max_age + service.interval;
+            let limits = [(Limit::Bytes, max_bytes, service.interval), (Limit::Age, 0, max_age)];
 
-            for node in Vec::from_iter(ledger.standbys.keys().cloned()) {
-                let copy = scene.copy_on(service, &node).filter(|copy| copy.streams);
+            for node in &service.nodes {
+                let copy = scene.copy_on(service, node).filter(|copy| copy.streams);
                 let Some(received) = copy.and_then(|copy| copy.position) else { continue };
+                for (limit, tolerance, time) in limits {
+                    // A target beyond the primary's position is from a log that was reset.
+                    let is_open = |target: &Target| {
+                        target.position <= written
+                            && target.position.0.saturating_sub(received.0) > tolerance
+                    };
+                    let key = (service.id.clone(), node.clone(), limit);
+                    let due = scene.now() + time + service.interval;
+                    let targets = [before.remove(&key), Some(Target { position: written, due })];
+                    let Some(target) = targets.into_iter().flatten().find(is_open) else {
+                        continue;
+                    };
 
-                // A target beyond the primary's position is from a log that was reset.
-                let is_open = |target: &Target| {
-                    target.position <= written
-                        && target.position.0.saturating_sub(received.0) > max_bytes
-                };
-                let key = (service.id.clone(), node.clone());
-                let targets = [before.remove(&key), Some(Target { position: written, due })];
-                let Some(target) = targets.into_iter().flatten().find(is_open) else { continue };
-                if scene.now() < target.due {
+                    if scene.now() >= target.due {
+                        lagging.insert((service.id.clone(), node.clone()));
+                    }
                     self.0.insert(key, target);
-                    continue;
-                }
-
-                ledger.standbys.remove(&node);
-                if !service.policy.never_promote.contains(&node) {
-                    let (group, service) = (service.group_id(), service.id.clone());
-                    let data = EventData::StandbyOutOfSync { node, service, synchronous: false };
-                    out.event(Event::from(data).group(&group));
                 }
             }
         }
+        lagging
     }
 
-    pub(crate) fn next_due(&self) -> Option<Time> {
-        self.0.values().map(|target| target.due).min()
+    pub(super) fn next_due(&self, now: Time) -> Option<Time> {
+        self.0.values().map(|target| target.due).filter(|due| *due > now).min()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Keeps an asynchronous primary on an emptied node until its successor has received its writes.
+//! Keeps a primary serving until its successor has received and applied its writes.
 
 use super::Databases;
 use crate::data::record::Record;
@@ -9,7 +9,11 @@ use crate::planning::copies::{ShutdownWaits, stays_for_copy};
 use crate::planning::instructions::Instructions;
 use crate::planning::scene::Scene;
 use crate::planning::served::serving_node;
+use crate::types::time::Span;
 use crm_collections::SortedMap;
+
+/// A standby with a score may need as long for its backlog as the primary did, while clients wait.
+const BACKLOG_MAX: Span = Span::secs(2);
 
 impl Databases {
     /// With `sync: off`, a standby whose link has just broken still counts. So it first has to
@@ -24,13 +28,18 @@ impl Databases {
     ) -> Holds {
         let (mut holds, mut awaited) = (Vec::new(), SortedMap::new());
         for service in scene.cluster.managed() {
-            if service.sync != SyncMode::Off {
-                continue;
-            }
             let group = service.group_id();
             let Some(owner) = serving_node(scene, next, &group) else { continue };
             let to = placement.groups().get(&group).and_then(|choice| choice.node.as_ref());
             let Some(to) = to.filter(|to| *to != owner) else { continue };
+
+            let backlog = scene.copy_on(service, to).and_then(|it| it.score.and(it.lag_age));
+            if backlog > Some(BACKLOG_MAX) {
+                holds.push((group.clone(), Hold::Move(stays_for_copy(scene, owner, &group, to))));
+            }
+            if service.sync != SyncMode::Off {
+                continue;
+            }
 
             let since = if next.intents.leaving.contains(owner) {
                 shutdown_waits.awaited_since(&group, to)

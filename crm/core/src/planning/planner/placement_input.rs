@@ -52,8 +52,8 @@ impl Planner {
         questions.extend(self.copies.update_guards(scene, next));
         update_complete_copies(scene, next, &nodes, out);
 
-        self.databases.drop_lagging_replicas(scene, next, wake_up, out);
-        let elections = elect_primaries(scene, next, &nodes, &to_reboot, out);
+        let lagging = self.databases.lagging_replicas(scene, next, wake_up);
+        let elections = elect_primaries(scene, next, &nodes, &to_reboot, &lagging, out);
 
         let external_faults = self.failures.external_faults(scene, next, &self.prechecks, wake_up);
         let may_run = may_run(scene, &nodes);

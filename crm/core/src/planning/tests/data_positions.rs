@@ -3,8 +3,9 @@
 use super::fixture::{COMMITTED, Case, Fixture, START};
 use crate::data::record::GrantState::Held;
 use crate::data::replication::{
-    CopyReport, Ledger, LogPoint, Position, Server, Standby, SyncState,
+    CopyReport, Ledger, LogPoint, Position, SOME_DATA, Server, Standby, Stream, SyncState,
 };
+use crate::model::SyncMode;
 use crate::outbox::Outbox;
 use crate::planning::databases::{elect_primaries, note_chosen_positions, note_grants};
 use crate::planning::node_situations::situations;
@@ -47,7 +48,7 @@ fn plan(fixture: &mut Fixture) -> Ledger {
     let (scene, next, _) = fixture.parts();
     let nodes = situations(scene.view, next, scene.cluster);
     let to_reboot = Default::default();
-    elect_primaries(scene, next, &nodes, &to_reboot, &mut Outbox::new());
+    elect_primaries(scene, next, &nodes, &to_reboot, &Default::default(), &mut Outbox::new());
     ledger(fixture).clone()
 }
 
@@ -166,7 +167,9 @@ fn r29_a_restored_standby_counts_again_when_it_has_regained_its_data() {
     let primary = copy(&mut fixture, "a");
     (primary.server, primary.data_position) = (Server::Primary, Some(400));
     copy(&mut fixture, "b").streams = true;
-    for (position, counts) in [(150, false), (200, true)] {
+    for (position, counts) in [(150, false), (200, true), (SOME_DATA, true)] {
+        ledger(&mut fixture).standbys.clear();
+        ledger(&mut fixture).data_positions = [("b".into(), 200)].into();
         copy(&mut fixture, "b").data_position = Some(position);
         assert_eq!(plan(&mut fixture).standing(&"b".into()).is_some(), counts, "{position}");
     }
@@ -199,14 +202,90 @@ fn a_replica_that_stays_far_behind_does_not_count_until_it_has_caught_up() {
         reach(fixture, "a", FAR);
         reach(fixture, "b", 0);
         assert!(counts(fixture));
-        fixture.base.env.now = START + Span::secs(30);
+        fixture.base.env.now = START + Span::secs(1);
         assert!(counts(fixture));
 
-        fixture.base.env.now = START + Span::secs(60);
+        fixture.base.env.now = START + Span::secs(25);
         reach(fixture, "a", 2 * FAR);
         change(fixture);
         assert_eq!(counts(fixture), expected, "{what}");
         reach(fixture, "b", 2 * FAR);
         assert!(counts(fixture), "{what}");
+    }
+}
+
+#[test]
+fn a_replica_that_lacks_a_few_bytes_stops_counting_only_after_max_lag_age() {
+    let fixture = &mut restarted();
+    let primary = copy(fixture, "a");
+    (primary.server, primary.position) = (Server::Primary, Some(Position(900)));
+    let standby = copy(fixture, "b");
+    (standby.streams, standby.position) = (true, Some(Position(800)));
+    // What it has received counts, however long it takes to apply that.
+    standby.lag_age = Some(Span::secs(600));
+
+    for (seconds, counts) in [(0, true), (29, true), (60, false), (61, false)] {
+        fixture.base.env.now = START + Span::secs(seconds);
+        let (scene, next, planner) = fixture.parts();
+        planner.survey(scene, next, &mut Outbox::new());
+        assert_eq!(ledger(fixture).standing(&"b".into()).is_some(), counts, "{seconds} s");
+    }
+}
+
+#[test]
+fn r30_a_standby_that_has_restarted_replaces_only_a_crashed_primary_that_cannot_start() {
+    let cases: [(Case, &str); 7] = [
+        (("its start has failed", |_| {}), "b"),
+        (("it has not tried to start", |s| copy(s, "a").unfit = None), "a"),
+        (("it was stopped cleanly", |s| ledger(s).final_position = Some(LogPoint::default())), "a"),
+        (("the standby was disconnected", |s| ledger(s).standbys.clear()), "a"),
+        (("the standby was restored", |s| copy(s, "b").data_position = Some(150)), "a"),
+        (("the standby has a fault", |s| copy(s, "b").problem = Some("full".into())), "a"),
+        (("commits waited for it", |s| s.cluster.services[0].sync = SyncMode::On), "a"),
+    ];
+    for ((what, change), expected) in cases {
+        let fixture = &mut restarted();
+        fixture.next.grants.clear();
+        ledger(fixture).vacant = Some(COMMITTED);
+        copy(fixture, "a").server = Server::Stopped;
+        ["a", "b"].into_iter().for_each(|node| copy(fixture, node).unfit = Some("why".into()));
+        change(fixture);
+        assert_eq!(plan(fixture).primary.as_str(), expected, "{what}");
+    }
+}
+
+#[test]
+fn i8_a_replica_with_a_score_is_in_sync_only_once_it_has_passed_the_barrier() {
+    let cases: [(Case, Option<SyncState>); 5] = [
+        (("it has reached the barrier", |_| {}), Some(SyncState::InSync)),
+        (
+            ("it lacks a byte", |s| copy(s, "b").position = Some(Position(499))),
+            Some(SyncState::Joining),
+        ),
+        (("commits do not wait yet", |s| copy(s, "a").standbys.clear()), Some(SyncState::Joining)),
+        (("its link has just broken", |s| copy(s, "b").streams = false), Some(SyncState::Joining)),
+        (
+            ("the primary has passed a check since", |s| {
+                copy(s, "b").streams = false;
+                ledger(s).interrupted.insert("b".into(), COMMITTED);
+            }),
+            None,
+        ),
+    ];
+    for ((what, change), expected) in cases {
+        let fixture = &mut restarted();
+        let service = &mut fixture.cluster.services[0];
+        (service.sync, service.ranks_by_score) = (SyncMode::On, true);
+        let joining = Standby { standing: SyncState::Joining, since: COMMITTED };
+        ledger(fixture).standbys.insert("b".into(), joining);
+
+        let barrier = Some(Position(500));
+        let wait =
+            Stream { awaited: true, caught_up: Some(COMMITTED), barrier, ..Stream::default() };
+        let primary = copy(fixture, "a");
+        (primary.server, primary.standbys) = (Server::Primary, [("b".into(), wait)].into());
+        (copy(fixture, "b").streams, copy(fixture, "b").position) = (true, barrier);
+        change(fixture);
+        assert_eq!(plan(fixture).standing(&"b".into()), expected, "{what}");
     }
 }

@@ -66,7 +66,14 @@ fn stands(fixture: &mut Fixture, name: &str, standing: SyncState) {
 fn elect(fixture: &mut Fixture) -> Vec<String> {
     let nodes = situations(fixture.base.view(), &fixture.next, &fixture.cluster);
     let (scene, next, _) = fixture.parts();
-    let elections = elect_primaries(scene, next, &nodes, &Default::default(), &mut Outbox::new());
+    let elections = elect_primaries(
+        scene,
+        next,
+        &nodes,
+        &Default::default(),
+        &Default::default(),
+        &mut Outbox::new(),
+    );
     let words = elections.into_values().flat_map(|election| election.eligible);
     words
         .filter(|(_, word)| word.eligible == Some(true))

@@ -22,7 +22,7 @@ use crate::data::replication::{PRIMARY, STANDBY};
 use crate::data::replication::{Progress, Rollback};
 use crate::data::silence::Silence;
 use crate::data::status::event::{Event, EventData};
-use crate::model::{Cluster, Resource, Service};
+use crate::model::{Cluster, Resource, Service, SyncMode};
 use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{NodeId, OpId, Stamp};
@@ -63,6 +63,7 @@ pub(crate) struct Orders<'a> {
     pub(crate) primary_heard: bool,
     /// From the last heartbeat of each other node of the service that is reachable.
     pub(crate) peer_progress: Vec<Option<&'a Progress>>,
+    pub(crate) has_older_nodes: bool,
     /// A group may still run here that follows only the primary.
     pub(crate) writers_here: bool,
     /// A group may still run here that follows only a standby.
@@ -169,6 +170,8 @@ pub(crate) struct ReplicaController {
     pause: Span,
     lead: Option<Lead>,
     feed: StandbyTracker,
+    /// The primary has reported that its commits wait for a standby.
+    commits_wait: bool,
     /// The primary that the running standby was told to follow.
     follows: Option<NodeId>,
     /// The primary was started, and its address waits until the standbys have the commits that it
@@ -210,7 +213,7 @@ pub(crate) struct ReplicaController {
 hash_by!(ReplicaController: asked demoted open copy stale next_check feed follows catching_up role
     tries retry_at progress restarted rollback promotion_checks data_check;
     without service peers addresses spec pause lead fresh_at stalled failed_checks failure starts
-    may_reopen start_due outputs silence unreported is_connecting);
+    may_reopen start_due outputs silence unreported is_connecting commits_wait);
 
 impl ReplicaController {
     pub(crate) fn new(now: Time, service: &Service) -> ReplicaController {
@@ -228,6 +231,7 @@ impl ReplicaController {
             pause: EAGER,
             lead: None,
             feed: StandbyTracker::default(),
+            commits_wait: false,
             follows: None,
             catching_up: false,
             role: None,
@@ -333,6 +337,11 @@ impl ReplicaController {
         };
         let lag = copy.lag_bytes.map(|bytes| ("lag".to_owned(), format!("{bytes} bytes")));
         Some(RoleReport { role: role.map(str::to_owned), attributes: lag.into_iter().collect() })
+    }
+
+    /// Whether the primary is told for which standbys to wait, and keeps track of them.
+    fn tracks_standbys(&self, copy: &CopyReport) -> bool {
+        copy.score.is_none() || self.service.sync != SyncMode::Off || self.commits_wait
     }
 
     fn server(&self) -> Server {

@@ -169,7 +169,7 @@ impl ReplicaController {
         let may_try = self.retry_at <= orders.now && self.asked.is_none();
         let serves = orders.granted && orders.names_own() && copy.server == Server::Primary;
         if serves
-            && copy.score.is_none()
+            && self.tracks_standbys(copy)
             && may_try
             && orders.applied.is_some()
             && !self.feed.is_applied(&self.awaited(orders))
@@ -300,6 +300,7 @@ impl ReplicaController {
             sync_required: self.service.sync == SyncMode::Required,
             joining: orders.ledger.is_some_and(|all| all.all(SyncState::Joining).next().is_some()),
             urgent,
+            has_older_nodes: orders.has_older_nodes,
             resumes: action == Action::Demote && orders.resumes,
             renew: lead.as_ref().and_then(|lead| lead.renew),
             names: orders.ledger.map(Ledger::connection_names).unwrap_or_default(),

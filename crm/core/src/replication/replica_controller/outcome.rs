@@ -8,7 +8,6 @@ use crate::data::replication::{CopyReport, Ledger, PRIMARY, Position, STANDBY, S
 use crate::data::replication::{published, why_failed};
 use crate::data::silence::Silence;
 use crate::data::status::event::EventData;
-use crate::model::SyncMode;
 use crate::replication::standby_tracker::StandbyTracker;
 use crate::types::time::Span;
 
@@ -83,7 +82,7 @@ impl ReplicaController {
         let is_in_sync =
             |node| orders.ledger.and_then(|it| it.standing(node)) == Some(SyncState::InSync);
         let mut others = self.service.nodes.iter().filter(|node| *node != orders.own);
-        self.service.sync == SyncMode::Off || (orders.leaves && !others.all(is_in_sync))
+        self.service.checks_final_position() || (orders.leaves && !others.all(is_in_sync))
     }
 
     /// Counts a call that the controller began by itself. A start counts as a failed try until the
@@ -190,9 +189,13 @@ impl ReplicaController {
             Server::Primary if self.rollback.is_some() => self.set_role(None, ROLLED_BACK),
             Server::Primary if orders.names_own() => {
                 let holders = orders.ledger.map(Ledger::holders).unwrap_or_default();
-                // A primary with a score does not list its standbys.
-                if copy.score.is_none() {
-                    self.feed.read_status(now, &self.service, orders.own, &holders, result);
+                self.commits_wait = result.attributes.contains_key("awaits");
+                match copy.score {
+                    None => self.feed.read_status(now, &self.service, orders.own, &holders, result),
+                    _ if self.tracks_standbys(&copy) => {
+                        self.feed.read_wait(&self.service, orders.own, result)
+                    }
+                    _ => self.feed = StandbyTracker::default(),
                 }
                 if orders.granted && !self.catching_up && orders.phase != GroupPhase::Starting {
                     self.set_role(Some(PRIMARY), "");
@@ -240,7 +243,13 @@ impl ReplicaController {
             // The stream may have broken only now, however long ago the last check was.
             self.fresh_at = now;
         }
-        match copy.staleness(&self.service) {
+        // Only the coordinator can tell the lag of a standby that reports nothing but a position.
+        let is_dropped = copy.score.is_some()
+            && copy.position.is_some()
+            && copy.lag_bytes.is_none()
+            && orders.ledger.is_some_and(|it| it.is_served() && it.standing(orders.own).is_none());
+        let too_far = || is_dropped.then(|| "it is too far behind".to_owned());
+        match copy.staleness(&self.service).or_else(too_far) {
             None if orders.ledger.is_some() => {
                 self.fresh_at = now;
                 self.set_role(Some(STANDBY), "");

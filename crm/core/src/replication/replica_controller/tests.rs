@@ -50,6 +50,7 @@ impl Standby {
             may_restart: true,
             primary_heard: true,
             peer_progress: Vec::new(),
+            has_older_nodes: false,
             writers_here: false,
             readers_here: false,
         };
@@ -141,6 +142,7 @@ fn service() -> Service {
         rise: 1,
         fall: 2,
         fixed_fall: false,
+        ranks_by_score: false,
         short_status_timeout: false,
         sync: model::SyncMode::On,
         policy: model::RolePolicy::default(),

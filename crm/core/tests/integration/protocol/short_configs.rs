@@ -236,6 +236,7 @@ fn observed(id: ServiceId) -> Service {
         rise: 2,
         fall: 2,
         fixed_fall: false,
+        ranks_by_score: false,
         short_status_timeout: false,
         has_events: false,
         validate: None,

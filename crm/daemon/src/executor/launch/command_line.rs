@@ -62,6 +62,7 @@ pub(crate) fn call(paths: &AgentPaths, operation: &Operation, token: &str) -> Re
         environment,
         convention,
     };
+    let replacement = spec.agent.built_in_replacement();
     match &spec.agent.class {
         AgentClass::Own => {
             let file = paths.agents_dir.join(name);
@@ -79,8 +80,12 @@ pub(crate) fn call(paths: &AgentPaths, operation: &Operation, token: &str) -> Re
                 Err(missing(&[&file], "it is not built in either"))
             }
         }
-        AgentClass::Ocf { .. } if operation.word.roles.is_some() => {
-            let arguments = vec![crm_agents::ocf::service::NAME.to_owned(), word];
+        AgentClass::Ocf { .. }
+            if operation.word.roles.is_some()
+                || (spec.options.is_managed && replacement.is_some()) =>
+        {
+            let agent = replacement.unwrap_or(crm_agents::ocf::service::NAME);
+            let arguments = vec![agent.to_owned(), word];
             let mut call = call(paths.agent_program.clone(), arguments, Convention::Ocf);
             call.own_name = Some(AGENT_NAME);
             call.environment.insert("CRM_AGENT".to_owned(), spec.agent.to_string());

@@ -1,6 +1,6 @@
 //! Queries a running server for its role, its timeline and its positions in the write-ahead log.
 
-use std::fmt;
+pub(crate) use crate::replicated::position::Position;
 
 use crate::agents::pgsql::data::segments::Segments;
 use crate::contract::fd3_writer::Channel;
@@ -26,25 +26,6 @@ FROM pg_is_in_recovery() r";
 /// A commit of a few bytes, without a table, that waits for no standby.
 pub(crate) const WRITE: &str = "SELECT pg_logical_emit_message(true, 'crm', 'probe'), \
     set_config('synchronous_commit', 'local', true)";
-
-/// A position in the write-ahead log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(crate) struct Position(pub(crate) u64);
-
-impl Position {
-    /// Reads `16/B374D848`.
-    pub(crate) fn parse(text: &str) -> Option<Position> {
-        let (high, low) = text.trim().split_once('/')?;
-        let high = u64::from(u32::from_str_radix(high, 16).ok()?);
-        Some(Position(high << 32 | u64::from(u32::from_str_radix(low, 16).ok()?)))
-    }
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{:X}/{:X}", self.0 >> 32, self.0 & 0xffff_ffff)
-    }
-}
 
 /// The result of [`QUERY`].
 #[derive(Debug, Clone, PartialEq, Eq)]

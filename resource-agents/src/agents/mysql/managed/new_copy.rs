@@ -1,0 +1,173 @@
+//! Replaces this node's data with a copy of the primary's.
+//!
+//! The copy is made in `.crm/new`, while the old data stay as they are. The directory's name then
+//! tells how far the exchange has come, so that the next start can finish it after a crash.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+use super::follow::Primary;
+use super::gtids::Gtids;
+use super::side_directory::{self, SideDirectory};
+use super::{Server, dump, lost_writes};
+use crate::agents::filesystem::check_on_mount;
+use crate::agents::mysql::datadir;
+use crate::contract::{Failure, Outcome};
+use crate::replicated::{Database, create_parent, unix_time};
+
+const NEW: &str = "new";
+/// The copy is complete, and the old files are being moved away.
+const COMPLETE: &str = "complete";
+/// The new files are being moved into the data directory.
+const PLACING: &str = "placing";
+/// The old files, until it is decided what becomes of them.
+const OLD: &str = "old";
+/// Exists until the logs outside the data directory, which belong to the old data, are reset.
+const OLD_LOGS: &str = "old-logs";
+
+/// What becomes of the old data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OldData {
+    /// They have nothing that is not elsewhere too.
+    Discard,
+    Keep,
+}
+
+pub(super) fn is_half_placed(side: &SideDirectory) -> bool {
+    [COMPLETE, PLACING].into_iter().any(|name| side.join(name).exists())
+}
+
+/// For a stopped server: takes a copy if an operator has asked for it, or if there are no data.
+pub(super) fn take_if_due(server: &Server<'_>, primary: &str) -> Outcome {
+    let (context, instance, side) = (&server.call.context, &server.instance, server.side()?);
+    instance.mount.iter().try_for_each(|mount| check_on_mount(mount, &instance.datadir))?;
+    if is_half_placed(&side) {
+        place(&side, OldData::Keep)?;
+    }
+
+    let request = context.roles.renew.as_ref().filter(|it| side.renewed().as_ref() != Some(it));
+    let why = match request {
+        Some(_) => "an operator has asked for it",
+        None if datadir::holds_a_database(&instance.datadir) => return Ok(()),
+        None if server.has_ocf_name => {
+            return Err(Failure::installed(format!(
+                "its data directory is empty, so {}",
+                server.advice()
+            )));
+        }
+        None => "its data directory is empty",
+    };
+
+    let primary = Primary::ask(server, primary)?;
+    let (follows, checked) = side.followed();
+    if follows.is_some() {
+        // The old data are kept, so nothing is lost if its log cannot be read.
+        let shared =
+            primary.promotion.gtids().unwrap_or_default().merged(&checked.unwrap_or_default());
+        let _ = lost_writes::keep(server, &side, &shared);
+    }
+    take(server, &primary, why, OldData::Keep)?;
+    request.map_or(Ok(()), |request| side.note_renewed(request))
+}
+
+/// Leaves the server stopped.
+pub(super) fn take(
+    server: &Server<'_>,
+    primary: &Primary<'_>,
+    why: &str,
+    old_data: OldData,
+) -> Outcome {
+    let (call, side) = (server.call, server.side()?);
+    call.channel.progress(format!("takes a new copy from {}, because {why}", primary.node));
+    create_parent(&side.datadir.join(side_directory::NAME), &side.owner)?;
+    let new = side.join(NEW);
+    side.work("prepare a new copy", || remove(&new).and_then(|()| fs::create_dir_all(&new)))?;
+
+    let source = dump::Source::examine(server, primary, &side)?;
+    if server.process()?.is_some() {
+        server.shut_down()?;
+    }
+    if let Err(failure) = source.copy_to(&new) {
+        let _ = side.work("remove the copy", || remove(&new));
+        return Err(failure);
+    }
+
+    let of_copy = SideDirectory { datadir: new.clone(), owner: side.owner.clone() };
+    of_copy.note_followed(&primary.promotion, Some(&Gtids::default()))?;
+    side.store(side.join(OLD_LOGS), "yes")?;
+    side.work("finish the new copy", || {
+        nix::unistd::syncfs(File::open(&new)?)?;
+        fs::rename(&new, side.join(COMPLETE))
+    })?;
+    place(&side, old_data)
+}
+
+fn place(side: &SideDirectory, old_data: OldData) -> Outcome {
+    let [complete, placing, old] = [COMPLETE, PLACING, OLD].map(|name| side.join(name));
+    side.work("replace the data", || {
+        let flush = || File::open(&side.datadir).and_then(|it| Ok(nix::unistd::syncfs(it)?));
+        if complete.exists() {
+            fs::create_dir_all(&old)?;
+            for name in names(&side.datadir)? {
+                if complete.join(&name).exists() || belongs_to_server(&side.datadir.join(&name)) {
+                    fs::rename(side.datadir.join(&name), old.join(&name))?;
+                }
+            }
+            flush()?;
+            fs::rename(&complete, &placing)?;
+        }
+
+        for name in names(&placing)? {
+            fs::rename(placing.join(&name), side.datadir.join(&name))?;
+        }
+        if old_data == OldData::Keep && datadir::holds_a_database(&old) {
+            fs::rename(&old, side.join(&format!("{OLD}-{}", unix_time().as_secs())))?;
+        }
+        flush()?;
+        remove(&old).and_then(|()| remove(&placing)).and_then(|()| flush())
+    })
+}
+
+/// For a running server. Binary logs and relay logs may lie outside the data directory.
+pub(super) fn reset_old_logs(server: &Server<'_>, side: &SideDirectory) -> Outcome {
+    let marker = side.join(OLD_LOGS);
+    if !marker.exists() {
+        return Ok(());
+    }
+    // The marker is also there if the copy was not finished. The old data then need their logs.
+    if !side.join(NEW).exists() {
+        server.query("RESET MASTER; RESET SLAVE ALL", server.call.context.deadline)?;
+    }
+    side.work("remove a note", || {
+        fs::remove_file(&marker).and_then(|()| File::open(side.join(""))?.sync_all())
+    })
+}
+
+/// Option files, keys and other things that an administrator keeps there stay.
+fn belongs_to_server(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let extension = path.extension().unwrap_or_default().to_string_lossy();
+    let describes_tables = |name: &OsString| {
+        name == "db.opt" || Path::new(name).extension().is_some_and(|it| it == "frm")
+    };
+
+    let is_numbered = extension.len() >= 6 && extension.bytes().all(|it| it.is_ascii_digit());
+    let prefixes =
+        ["ibdata", "ib_", "ibtmp", "undo0", "aria_log", "ddl_recovery", "tc.log", "crm-"];
+    is_numbered
+        || ["index", "state", "info"].contains(&&*extension)
+        || prefixes.iter().any(|it| name.starts_with(it))
+        || names(path).is_ok_and(|all| all.iter().any(describes_tables))
+}
+
+/// The entries of a directory, without the agent's own.
+fn names(directory: &Path) -> io::Result<Vec<OsString>> {
+    let all = fs::read_dir(directory)?.map(|entry| entry.map(|it| it.file_name()));
+    all.filter(|name| !name.as_ref().is_ok_and(|it| it == side_directory::NAME)).collect()
+}
+
+fn remove(directory: &Path) -> io::Result<()> {
+    if directory.exists() { fs::remove_dir_all(directory) } else { Ok(()) }
+}

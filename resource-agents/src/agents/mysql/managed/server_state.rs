@@ -1,0 +1,117 @@
+//! What one query tells about a running server.
+
+use std::time::Duration;
+
+use super::Server;
+use super::binlog::{Log, position};
+use super::gtids::Gtids;
+use crate::contract::deadline::Deadline;
+use crate::replicated::QueryError;
+use crate::replicated::fields::Fields;
+use crate::replicated::position::Position;
+
+/// None of these waits for a commit that waits for the replica, as `SHOW MASTER STATUS` can.
+const QUERY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', \
+    'read_only', 'innodb_read_only', 'log_bin_index', 'gtid_binlog_state', 'gtid_slave_pos', \
+    'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', \
+    'rpl_semi_sync_slave_enabled'); \
+    SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Binlog_snapshot|Rpl_semi_sync_master)'; \
+    SELECT COUNT(*) AS blocked FROM information_schema.PROCESSLIST \
+    WHERE TIME > 5 AND STATE RLIKE 'free space|(backup|commit|global read) lock'; \
+    /*M! SHOW ALL SLAVES STATUS */";
+/// The primary cannot send its log from the replica's position.
+pub(super) const LOG_UNAVAILABLE: &str = "1236";
+pub(super) const ACCESS_DENIED: &str = "1045";
+
+pub(super) struct ServerState(pub(super) Fields);
+
+impl ServerState {
+    pub(super) fn read(server: &Server<'_>, deadline: Deadline) -> Result<ServerState, QueryError> {
+        ServerState::read_after(server, "DO 0", deadline)
+    }
+
+    pub(super) fn read_after(
+        server: &Server<'_>,
+        statements: &str,
+        deadline: Deadline,
+    ) -> Result<ServerState, QueryError> {
+        server.query(&format!("{statements}; {QUERY}"), deadline).map(ServerState)
+    }
+
+    pub(super) fn is_mariadb(&self) -> bool {
+        self.0.text("version").contains("MariaDB")
+    }
+
+    pub(super) fn is_writable(&self) -> bool {
+        self.0.text("read_only") == "OFF"
+    }
+
+    pub(super) fn server_id(&self) -> u64 {
+        self.0.number("server_id").unwrap_or(0)
+    }
+
+    pub(super) fn log(&self) -> Option<Log> {
+        let index = self.0.text("log_bin_index");
+        (!index.is_empty()).then(|| Log { index: index.into(), server_id: self.server_id() })
+    }
+
+    /// The file and the offset at which the last commit ends.
+    pub(super) fn log_end(&self) -> (&str, &str) {
+        (self.0.text("Binlog_snapshot_file"), self.0.text("Binlog_snapshot_position"))
+    }
+
+    pub(super) fn written(&self) -> Option<Position> {
+        let (file, offset) = self.log_end();
+        position(file, offset.parse().ok()?)
+    }
+
+    /// The host from which it is set up to replicate.
+    pub(super) fn source(&self) -> Option<&str> {
+        Some(self.0.text("Master_Host")).filter(|host| !host.is_empty())
+    }
+
+    pub(super) fn uses_gtids(&self) -> bool {
+        !matches!(self.0.text("Using_Gtid"), "" | "No")
+    }
+
+    /// `thread` is `IO` or `SQL`. The first one also runs while it tries to connect.
+    pub(super) fn runs(&self, thread: &str) -> bool {
+        !matches!(self.0.text(&format!("Slave_{thread}_Running")), "" | "No")
+    }
+
+    /// The number of the thread's last error. Its text can quote the application's data.
+    pub(super) fn error(&self, thread: &str) -> Option<&str> {
+        Some(self.0.text(&format!("Last_{thread}_Errno"))).filter(|it| !matches!(*it, "" | "0"))
+    }
+
+    pub(super) fn received(&self) -> Option<Position> {
+        position(self.0.text("Master_Log_File"), self.0.number("Read_Master_Log_Pos")?)
+    }
+
+    pub(super) fn applied(&self) -> Option<Position> {
+        position(self.0.text("Relay_Master_Log_File"), self.0.number("Exec_Master_Log_Pos")?)
+    }
+
+    pub(super) fn applied_gtids(&self) -> Gtids {
+        Gtids::parse(self.0.text("gtid_slave_pos"))
+    }
+
+    /// The complete transactions that it has applied, or has in its relay log.
+    pub(super) fn received_gtids(&self) -> Gtids {
+        let relayed = if self.uses_gtids() { self.0.text("Gtid_IO_Pos") } else { "" };
+        self.applied_gtids().merged(&Gtids::parse(relayed))
+    }
+
+    /// Whether its relay log holds work.
+    pub(super) fn has_backlog(&self) -> bool {
+        match self.uses_gtids() {
+            true => self.received_gtids().is_ahead_of(&self.applied_gtids()),
+            false => self.received() > self.applied(),
+        }
+    }
+
+    pub(super) fn heartbeat_period(&self) -> Option<Duration> {
+        let seconds = self.0.text("Slave_heartbeat_period").parse().ok()?;
+        Duration::try_from_secs_f64(seconds).ok().filter(|it| !it.is_zero())
+    }
+}

@@ -1,0 +1,264 @@
+//! Checks a running server: its role, its data position and its replication.
+
+use std::time::Duration;
+
+use super::gtids::Gtids;
+use super::history::{History, Promotion};
+use super::launch::{DETACHED, NOT_MARIADB, RUNS_EVENTS};
+use super::log_reset::LogMark;
+use super::server_state::{ACCESS_DENIED, LOG_UNAVAILABLE, ServerState};
+use super::side_directory::SideDirectory;
+use super::{Server, lost_writes, semi_sync, switchover};
+use crate::agents::mysql::planned_move;
+use crate::contract::deadline::Deadline;
+use crate::replicated::markers::Marker;
+use crate::replicated::{QueryError, Replication, SILENCE, State};
+
+/// The transactions that a replica must have before it counts. Stopping its replication, or the
+/// server, discards the relay log, and so commits that the primary has already acknowledged.
+pub(super) const EXPECTED: Marker = Marker("expected");
+/// The counters of what has arrived from the primary.
+const LAST_RECEIVED: Marker = Marker("last-received");
+/// The position of a replica that has a backlog.
+const LAST_APPLIED: Marker = Marker("last-applied");
+/// The server finishes a statement even if its client has left.
+const CLEAN_UP: Duration = Duration::from_millis(200);
+
+pub(super) fn check(server: &Server<'_>, deadline: Deadline) -> Result<State, QueryError> {
+    let (call, state) = (server.call, ServerState::read(server, deadline));
+    let state = state.map_err(|error| semi_sync::unless_stuck(call, error))?;
+    let side = server.side().map_err(|failure| QueryError::Failed(failure.reason))?;
+    state.log().iter().for_each(|log| log.remember(call));
+    planned_move::restore_if_abandoned(call, &server.instance);
+
+    let promotion = call.context.roles.published.clone().map(Promotion);
+    if state.is_writable() {
+        return Ok(check_primary(server, &side, state, promotion, deadline));
+    }
+
+    let history = History::read(&state, &side);
+    let promotion = promotion.filter(|_| call.context.other_primary().is_some());
+    if call.context.roles.primary.is_some() && state.is_mariadb() {
+        // The replicas of a primary may have received what it logged before its promotion.
+        let own = if call.context.is_primary() { history.own.clone() } else { Gtids::default() };
+        let position =
+            history.data_position(&state.received_gtids().merged(&own), promotion.as_ref());
+        call.channel.attribute("data_position", position);
+    }
+    Ok(match (call.context.other_primary(), promotion) {
+        (Some(_), _) if !state.is_mariadb() => unrepairable(NOT_MARIADB.to_owned()),
+        (Some(primary), Some(promotion))
+            if is_attached(server, &state, &history, primary, &promotion) =>
+        {
+            check_replica(server, &side, &state, &history, &promotion)
+        }
+        _ => State::Detached,
+    })
+}
+
+fn check_primary(
+    server: &Server<'_>,
+    side: &SideDirectory,
+    mut state: ServerState,
+    promotion: Option<Promotion>,
+    deadline: Deadline,
+) -> State {
+    let (call, channel) = (server.call, &server.call.channel);
+    if call.context.is_primary() && state.is_mariadb() {
+        // The promotion does not wait for this. MariaDB 11 first waits for a pending connect.
+        if state.source().is_some() {
+            let _ = server.query("STOP SLAVE; RESET SLAVE ALL", deadline.at_most(CLEAN_UP));
+        }
+        check_log(server, side, &mut state, promotion.as_ref(), deadline);
+
+        let history = History::read(&state, side);
+        // On a full disk, the next check tries again.
+        let _ = promotion.as_ref().map(|it| side.note_followed(it, history.checked.as_ref()));
+        channel.attribute("data_position", history.all().count());
+        semi_sync::report(call, &state);
+        switchover::remember_replicas(call);
+    }
+    if let Some(text) = super::promote::published(server) {
+        channel.attribute("published", text.0);
+    }
+
+    let fault = match state.written() {
+        _ if !state.is_mariadb() => Some(NOT_MARIADB.to_owned()),
+        _ if state.0.number("blocked") > Some(0) => Some(
+            "writes wait for a global lock or for disk space, as `SHOW PROCESSLIST` shows".into(),
+        ),
+        None => Some("it writes no binary log, so set `log_bin`".into()),
+        Some(_) => write_fault(server, &state).or_else(|| disabled_events(server, deadline)),
+    };
+    State::Primary { position: state.written(), fault }
+}
+
+/// A replica disables each event that it receives, and does not keep whether it was enabled.
+fn disabled_events(server: &Server<'_>, deadline: Deadline) -> Option<String> {
+    let query = "SELECT CONCAT(event_schema, '.', event_name) AS name FROM information_schema.events \
+        WHERE status = 'SLAVESIDE_DISABLED' LIMIT 1";
+    let found = RUNS_EVENTS.get(server.call).and_then(|_| server.query(query, deadline).ok())?;
+    let name = Some(found.text("name")).filter(|it| !it.is_empty())?;
+    Some(format!(
+        "the event {name} does not run since the promotion, so enable or disable it with `ALTER EVENT`"
+    ))
+}
+
+/// Reports a reset of the binary log.
+fn check_log(
+    server: &Server<'_>,
+    side: &SideDirectory,
+    state: &mut ServerState,
+    promotion: Option<&Promotion>,
+    deadline: Deadline,
+) {
+    let last = LogMark::stored(side);
+    let Some(mark) = state.log().and_then(|log| LogMark::current(side, &log, last)) else { return };
+    if mark.reset != last.and_then(|it| it.reset) {
+        // The GTIDs that it once replicated would look newer than those of the new log.
+        let forget = "SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos";
+        ServerState::read_after(server, forget, deadline).into_iter().for_each(|new| *state = new);
+    }
+    if Some(mark) != last {
+        // On a full disk, the next check compares with the older mark again.
+        let _ = mark.store(side);
+    }
+    if let Some(text) = promotion.and_then(|it| mark.republished(it)) {
+        server.call.channel.attribute("republished", text.0);
+    }
+}
+
+/// Why the server could not take writes as the primary.
+fn write_fault(server: &Server<'_>, state: &ServerState) -> Option<String> {
+    if state.0.is_on("innodb_read_only") {
+        return Some("it cannot write, because `innodb_read_only` is set".to_owned());
+    }
+    let datadir = &server.instance.datadir;
+    let disk = nix::sys::statvfs::statvfs(datadir).ok()?;
+    (disk.blocks() > 0 && disk.blocks_available() == 0)
+        .then(|| format!("it cannot write, because the disk of {} is full", datadir.display()))
+}
+
+/// A position in another server's log says nothing about the primary's writes.
+pub(super) fn names_primary(
+    server: &Server<'_>,
+    state: &ServerState,
+    primary: &str,
+    promotion: &Promotion,
+) -> bool {
+    let link = server.call.context.roles.link_of(primary).ok();
+    state.source().is_some()
+        && [Some(primary), link, Some(promotion.host())].contains(&state.source())
+}
+
+pub(super) fn is_attached(
+    server: &Server<'_>,
+    state: &ServerState,
+    history: &History,
+    primary: &str,
+    promotion: &Promotion,
+) -> bool {
+    !DETACHED.exists(server.call)
+        && history.is_following(promotion)
+        && names_primary(server, state, primary, promotion)
+}
+
+fn check_replica(
+    server: &Server<'_>,
+    side: &SideDirectory,
+    state: &ServerState,
+    history: &History,
+    promotion: &Promotion,
+) -> State {
+    let call = server.call;
+    if lost_writes::exist(server, side, history, &history.last_shared(promotion)) {
+        return needs_copy(server, &own_writes_fault(history));
+    }
+    let _ = side.note_followed(promotion, Some(&history.own));
+    if let Some(fault) =
+        write_fault(server, state).map(unrepairable).or_else(|| thread_fault(server, state))
+    {
+        return fault;
+    }
+
+    let (received, expected) = (state.received_gtids(), EXPECTED.get(call).unwrap_or_default());
+    let is_caught_up = !Gtids::parse(&expected).is_ahead_of(&received);
+    if is_caught_up {
+        let _ = EXPECTED.set(call, &received.to_string());
+    }
+    report_lag(server, state);
+    State::Replica(Replication {
+        streams: state.0.text("Slave_IO_Running") == "Yes" && !is_silent(server, state),
+        position: state.received().unwrap_or_default(),
+        history: None,
+        is_caught_up,
+        is_excluded: false,
+    })
+}
+
+pub(super) fn own_writes_fault(history: &History) -> String {
+    format!("it has writes that the primary lacks, up to GTID {}", history.own)
+}
+
+fn needs_copy(server: &Server<'_>, why: &str) -> State {
+    match server.has_ocf_name {
+        true => unrepairable(format!("{why}, so {}", server.advice())),
+        false => {
+            State::Faulty { fault: format!("{why}, so it takes a new copy"), is_repairable: true }
+        }
+    }
+}
+
+fn unrepairable(fault: String) -> State {
+    State::Faulty { fault, is_repairable: false }
+}
+
+/// Backup tools pause the SQL thread. That is only a lag, because the relay log still grows.
+fn thread_fault(server: &Server<'_>, state: &ServerState) -> Option<State> {
+    let failed =
+        |number| format!("replication has failed with error {number} in `SHOW SLAVE STATUS`");
+    let stopped_by = |thread| state.error(thread).filter(|_| !state.runs(thread));
+    Some(match (stopped_by("IO"), stopped_by("SQL")) {
+        (Some(LOG_UNAVAILABLE), _) => needs_copy(server, &failed(LOG_UNAVAILABLE)),
+        (Some(number), _) | (_, Some(number)) => unrepairable(format!(
+            "{}, and if `START SLAVE` does not help, {}",
+            failed(number),
+            server.advice()
+        )),
+        _ if !state.runs("IO") => {
+            unrepairable("its replication is stopped, so run `START SLAVE`".into())
+        }
+        // The password may have been changed.
+        _ if state.error("IO") == Some(ACCESS_DENIED) => {
+            State::Faulty { fault: "the primary refuses its login".into(), is_repairable: true }
+        }
+        _ => return None,
+    })
+}
+
+/// Reports what it has received, but not applied.
+fn report_lag(server: &Server<'_>, state: &ServerState) {
+    let call = server.call;
+    if !state.has_backlog() {
+        LAST_APPLIED.clear(call);
+        return call.channel.attribute("lag_bytes", 0);
+    }
+
+    // The server reports no delay while its SQL thread is paused.
+    let stalled = LAST_APPLIED.unchanged_for(call, &state.applied_gtids().to_string());
+    let seconds = stalled.as_secs().max(state.0.number("Seconds_Behind_Master").unwrap_or(0));
+    call.channel.attribute("lag_seconds", seconds);
+    let (received, applied) =
+        (state.received().unwrap_or_default().0, state.applied().unwrap_or_default().0);
+    // The size of an earlier file is unknown.
+    let file_start = received & !u64::from(u32::MAX);
+    call.channel.attribute("lag_bytes", received.saturating_sub(applied.max(file_start)));
+}
+
+/// Whether neither log nor heartbeats arrive. The server notices that much later.
+fn is_silent(server: &Server<'_>, state: &ServerState) -> bool {
+    let counters = ["Master_Log_File", "Read_Master_Log_Pos", "Slave_received_heartbeats"];
+    let quiet =
+        LAST_RECEIVED.unchanged_for(server.call, &counters.map(|it| state.0.text(it)).join(" "));
+    state.heartbeat_period().is_some_and(|period| quiet > period + SILENCE)
+}

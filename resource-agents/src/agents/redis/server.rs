@@ -1,0 +1,179 @@
+//! Finds this node's server, and logs in to it.
+
+use std::path::{Path, PathBuf};
+
+use socket2::SockAddr;
+
+use super::client::Client;
+use super::config_file::ConfigFile;
+use super::{Instance, data_position, replication, start, stop};
+use crate::contract::deadline::Deadline;
+use crate::contract::{Call, Failure, Outcome};
+use crate::replicated::fields::Fields;
+use crate::replicated::markers::Marker;
+use crate::replicated::{Database, Files, QueryError, State, read_password};
+use crate::shared::procfs::{self, Stat};
+use crate::shared::syscall::Credentials;
+use crate::supervised::record::Record;
+use crate::supervised::server_identity::ExclusiveData;
+use crate::supervised::start::read_pid;
+use crate::supervised::user::User;
+use crate::supervised::{listener, open_handles};
+
+/// The password that the running server last accepted. Its file may already hold the next one.
+const PASSWORD: Marker = Marker("password");
+pub(super) const DEFAULT_PORT: u16 = 6379;
+/// The kernel truncates process names to this length.
+const MAX_COMM_LENGTH: usize = 15;
+
+pub(super) struct Server<'a> {
+    pub(super) call: &'a Call,
+    pub(super) instance: Instance,
+    pub(super) config: ConfigFile,
+    pub(super) user: Result<User, Failure>,
+}
+
+impl<'a> Server<'a> {
+    pub(super) fn new(call: &'a Call, instance: Instance) -> Server<'a> {
+        let user = User::find(&instance.user);
+        let config =
+            ConfigFile::read(&instance.config, user.as_ref().ok().map(|it| &it.credentials));
+        Server { call, instance, config, user }
+    }
+
+    pub(super) fn owner(&self) -> Result<&Credentials, Failure> {
+        self.user.as_ref().map(|user| &user.credentials).map_err(Clone::clone)
+    }
+
+    /// The server's working directory until it has read `dir`.
+    pub(super) fn run_directory(&self) -> &Path {
+        self.instance.socket.parent().unwrap_or(Path::new("/"))
+    }
+
+    pub(super) fn data_directory(&self) -> PathBuf {
+        self.run_directory().join(self.config.path("dir").unwrap_or_default())
+    }
+
+    /// Instances may share their data directory, so a server is known by its socket or pid file.
+    pub(super) fn served(&self) -> ExclusiveData<'_> {
+        let Instance { socket, pid_file, program, .. } = &self.instance;
+        let name = program.rsplit('/').next().unwrap_or_default();
+        let own = name.get(..MAX_COMM_LENGTH).unwrap_or(name);
+        let has_name = move |stat: &Stat| {
+            let found = procfs::read(format!("/proc/{}/comm", stat.pid)).unwrap_or_default();
+            [own, "redis-server", "valkey-server"].contains(&found.trim_end())
+        };
+
+        let listener = open_handles::listener_at(socket).ok();
+        let named = read_pid(pid_file, self.owner().ok()).ok();
+        ExclusiveData::new(socket.display().to_string(), move |stat| Some(stat.pid) == listener)
+            .or_else(move |stat| Some(stat.pid) == named && has_name(stat))
+            .signal_main_process_only()
+    }
+
+    /// A server that its own unit has started may have no socket.
+    fn address(&self) -> Result<SockAddr, QueryError> {
+        let socket = &self.instance.socket;
+        let at_port = || {
+            let (pid, port) = (self.process().ok()??, self.config.number("port"));
+            let mut all = listener::all().ok()?.into_iter();
+            let (address, _) = all.find(|(address, listener)| {
+                address.port() == port.unwrap_or(DEFAULT_PORT) && listener.is_held_by(pid)
+            })?;
+            Some(address.into())
+        };
+        let is_ours = || Record::load(&self.call.context).is_ok_and(|it| it.is_some());
+        let other = if socket.exists() || is_ours() { None } else { at_port() };
+        other.map_or_else(|| SockAddr::unix(socket), Ok).map_err(|error| {
+            QueryError::Failed(format!("cannot use the socket {}: {error}", socket.display()))
+        })
+    }
+
+    /// Logs in, and returns the server's `INFO` too.
+    pub(super) fn connect(&self, deadline: Deadline) -> Result<(Client<'_>, Fields), QueryError> {
+        let mut client = Client::connect(&self.address()?, &self.config, deadline)?;
+        let configured = match &self.instance.password_file {
+            Some(file) => read_password(file).ok(),
+            None => self.config.value("requirepass"),
+        };
+
+        let mut reply = client.ask(&["INFO"])?;
+        let needs_login = reply.code() == Some("NOAUTH") || self.instance.login.is_some();
+        let earlier = PASSWORD.get(self.call).map(String::into_bytes);
+        for password in configured.into_iter().chain(earlier).filter(|_| needs_login) {
+            let login = self.instance.login.iter().map(|name| name.as_bytes());
+            let words = [&b"AUTH"[..]].into_iter().chain(login).chain([&password[..]]);
+            reply = client.ask(&Vec::from_iter(words))?;
+            if reply.code().is_none() {
+                let _ = PASSWORD.set(self.call, &String::from_utf8_lossy(&password));
+                reply = client.ask(&["INFO"])?;
+                break;
+            }
+        }
+
+        let is_denied = matches!(reply.code(), Some("NOAUTH" | "WRONGPASS" | "NOPERM"));
+        match reply.values() {
+            Ok(values) => Ok((client, Fields::parse(&values.concat()))),
+            Err(QueryError::Refused(why)) if is_denied => Err(QueryError::Refused(format!(
+                "{why} Set `requirepass`, or `login` and `password_file` of the agent `redis`"
+            ))),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl Database for Server<'_> {
+    fn process(&self) -> Result<Option<i32>, Failure> {
+        match Record::load(&self.call.context)?.filter(Record::main_is_alive) {
+            Some(record) => Ok(Some(record.pid)),
+            None => Ok(self.served().server()?.map(|server| server.pid)),
+        }
+    }
+
+    fn validate(&self) -> Outcome {
+        start::program(self)?.find()?;
+        self.instance.password_file.iter().try_for_each(|file| read_password(file).map(drop))
+    }
+
+    fn report_files(&self) -> Files {
+        self.call.channel.attribute("renewed", start::renewed(self).as_deref().unwrap_or("never"));
+        Files::Usable
+    }
+
+    fn check(&self, deadline: Deadline) -> Result<State, QueryError> {
+        let (mut client, info) = self.connect(deadline)?;
+        if self.call.context.roles.primary.is_some() {
+            let position = data_position::current(self, &mut client, &info)?;
+            position.into_iter().for_each(|it| self.call.channel.attribute("data_position", it));
+        }
+        replication::check(self, &mut client, &info)
+    }
+
+    fn ping(&self, deadline: Deadline) -> Result<(), QueryError> {
+        self.connect(deadline).map(drop)
+    }
+
+    fn renew_data(&self, _primary: &str) -> Outcome {
+        start::set_data_aside(self)
+    }
+
+    fn launch(&self) -> Outcome {
+        start::launch(self)
+    }
+
+    fn follow(&self, primary: &str) -> Outcome {
+        replication::follow(self, primary)
+    }
+
+    fn promote(&self) -> Outcome {
+        replication::promote(self)
+    }
+
+    fn shut_down(&self) -> Outcome {
+        stop::shut_down(self)
+    }
+
+    fn report_final_position(&self) {
+        stop::report_final_position(self.call);
+    }
+}
