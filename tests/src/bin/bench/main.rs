@@ -8,10 +8,11 @@
 //! Sections: takeover, defaults, migration, repair, observed-roles, idle, scale, placement,
 //! simulation, waiting-clients; when named also proxy, proxy-idle, proxy-moves,
 //! pair, pauses, postgresql,
-//! postgresql-busy, postgresql-release, postgresql-large, silent-node, redis, drbd, drbd-alone and
-//! early-takeover (in virtual machines) and hour. Nothing it starts outlives it: every namespace ends with the
-//! process that keeps it, and that one ends with this one.
+//! postgresql-busy, postgresql-release, postgresql-large, silent-node, databases, redis (its second
+//! half), drbd, drbd-alone and early-takeover (in virtual machines) and hour. Nothing it starts
+//! outlives it: every namespace ends with the process that keeps it, and that one ends with this one.
 
+mod databases;
 mod defaults;
 mod drbd;
 mod idle;
@@ -24,7 +25,6 @@ mod pair;
 mod placement;
 mod postgresql;
 mod proxy;
-mod redis;
 mod repair;
 mod scale;
 mod setup;
@@ -41,7 +41,7 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 26] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 27] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -63,14 +63,15 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 26] = [
     ("postgresql-release", postgresql::measure_against_release),
     ("postgresql-large", postgresql::large::measure),
     ("silent-node", postgresql::silent_node::measure),
-    ("redis", redis::measure),
+    ("databases", databases::measure),
+    ("redis", databases::measure_redis),
     ("drbd", drbd::measure),
     ("drbd-alone", drbd::measure_alone),
     ("early-takeover", drbd::early_takeover::measure),
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 15] = [
+const ONLY_WHEN_NAMED: [&str; 16] = [
     "pauses",
     "proxy",
     "proxy-idle",
@@ -81,6 +82,7 @@ const ONLY_WHEN_NAMED: [&str; 15] = [
     "postgresql-release",
     "postgresql-large",
     "silent-node",
+    "databases",
     "redis",
     "drbd",
     "drbd-alone",
