@@ -33,6 +33,8 @@ pub struct Images {
     pub fresh: PathBuf,
     /// The same with nginx, HAProxy, Apache and MariaDB instead.
     pub services: PathBuf,
+    /// [`Self::services`] with our package on it, made like [`Self::light`].
+    pub light_services: PathBuf,
     /// The same with udev, LVM, LUKS, iSCSI, SBD, NFS and Docker instead.
     pub storage: PathBuf,
 }
@@ -69,6 +71,7 @@ impl Images {
             fresh: current.join("fresh.img"),
             storage: current.join("storage.img"),
             light_servers: directory.join("light-servers.img"),
+            light_services: directory.join("light-services.img"),
         })
     }
 
@@ -83,12 +86,17 @@ impl Images {
             System::Storage => &self.storage,
             System::Light => &self.light,
             System::Servers => &self.light_servers,
+            System::LightServices => &self.light_services,
         }
     }
 
     /// What [`Self::root`] is made from, for a machine with our package on it.
     pub(super) fn origin(&self, system: System) -> &Path {
-        if system == System::Servers { &self.servers } else { &self.debian }
+        match system {
+            System::Servers => &self.servers,
+            System::LightServices => &self.services,
+            _ => &self.debian,
+        }
     }
 }
 

@@ -36,6 +36,8 @@ pub enum System {
     Servers,
     /// As [`System::Debian`], with nginx, HAProxy, Apache and MariaDB: `tests/machines/prepare services`.
     Services,
+    /// As [`System::Light`], from the image of [`System::Services`].
+    LightServices,
     /// As [`System::Debian`], with PostgreSQL: `tests/machines/prepare postgresql`.
     Postgresql,
     /// As [`System::Debian`], with Podman: `tests/machines/prepare podman`.
@@ -49,7 +51,7 @@ pub enum System {
 impl System {
     /// Whether it runs a shell instead of systemd, from an image with our package on it.
     pub(super) fn is_light(self) -> bool {
-        matches!(self, Self::Light | Self::Servers)
+        matches!(self, Self::Light | Self::Servers | Self::LightServices)
     }
 }
 
@@ -102,6 +104,11 @@ impl Specification {
     /// [`Self::debian`], with the packages of nginx, HAProxy, Apache and MariaDB. Their units are disabled.
     pub fn services(name: &str) -> Self {
         Self { system: System::Services, memory: 768, ..Self::debian(name) }
+    }
+
+    /// [`Self::light`], with the packages of [`Self::services`].
+    pub fn light_services(name: &str) -> Self {
+        Self { system: System::LightServices, memory: 512, ..Self::light(name) }
     }
 
     /// [`Self::debian`], with PostgreSQL as its package sets it up.

@@ -23,6 +23,7 @@ mod linbit;
 mod line_writer;
 mod machine_faults;
 mod mariadb_fixture;
+mod mariadb_pair;
 mod minimal_nodes;
 mod pacemaker_handover;
 mod pacemaker_pair;
