@@ -211,9 +211,19 @@ replicas() {
     namespaces_packages
     need resource-agents /usr/lib/ocf/resource.d/heartbeat redis-server redis-server mariadb-server mariadbd nftables nft tini tini
     CRM_MYSQLD=$(conda_program mysql-server 8.0 mysqld)
-    export CRM_MYSQLD
+    CRM_RELEASED=$(tests/released 3876c7fa)
+    export CRM_MYSQLD CRM_RELEASED
     use_optimised_program
-    nodes --ignored --nocapture replica_faults:: a_planned_move_loses_nothing mysql_sessions::
+    part debian-12 nodes --ignored --nocapture replica_faults:: a_planned_move_loses_nothing mysql_sessions::
+    need mmdebstrap mmdebstrap
+    part debian-13 days_in_debian_13 ordinary_days
+    CRM_REDIS=valkey part valkey days_in_debian_13 ordinary_days_on_redis
+}
+
+# days_in_debian_13 FILTER
+days_in_debian_13() {
+    cargo test --config "target.'cfg(unix)'.runner = ['$PWD/tests/in-debian-13']" --test namespaces -- \
+        --ignored --nocapture --test-threads=3 "$1"
 }
 
 page() {

@@ -14,8 +14,6 @@ pub(super) struct Report {
     /// The kinds of steps, excuses, repairs and so on, each with its number.
     counts: SortedMap<String, usize>,
     pub(super) failures: Vec<String>,
-    /// They fail no test.
-    pub(super) agent_faults: Vec<String>,
 }
 
 impl Report {
@@ -29,22 +27,18 @@ impl Report {
         self.longest_outage = self.longest_outage.max(other.longest_outage);
         other.counts.into_iter().for_each(|(what, number)| self.count(what, number));
         self.failures.extend(other.failures);
-        self.agent_faults.extend(other.agent_faults);
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Report { steps, overlapping, longest_outage, failures, agent_faults, .. } = self;
+        let Report { steps, overlapping, longest_outage, failures, .. } = self;
         writeln!(f, "{steps} steps, of which {overlapping} overlapped the last one")?;
         writeln!(f, "  longest outage after a step: {longest_outage:.1?}")?;
         for (what, number) in &self.counts {
             writeln!(f, "  {what}: {number}")?;
         }
-        for (what, lines) in [("faults of the agent", agent_faults), ("failures", failures)] {
-            writeln!(f, "  {what}: {}", lines.len())?;
-            lines.iter().try_for_each(|line| writeln!(f, "    {line}"))?;
-        }
-        Ok(())
+        writeln!(f, "  failures: {}", failures.len())?;
+        failures.iter().try_for_each(|line| writeln!(f, "    {line}"))
     }
 }

@@ -1,7 +1,6 @@
 //! What the operator and the judge need of a pair of machines and its client.
 
 use crm_collections::SortedSet;
-use serde_json::Value;
 use std::time::{Duration, Instant};
 
 /// A node is an index into these names.
@@ -63,17 +62,6 @@ pub trait Site {
     /// The rows of a node's copy, also if its server is stopped or its machine is off. Returns
     /// nothing if the copy is unusable, as in the middle of a resync.
     fn rows(&mut self, node: usize) -> Option<SortedSet<u64>>;
-
-    /// Carries out a repair with the server's own tools if this problem of the status asks for
-    /// one, and returns its name.
-    fn repair(&mut self, _problem: &Value) -> Option<&'static str> {
-        None
-    }
-
-    /// The known fault of an external agent that explains why this status does not recover.
-    fn agent_fault(&self, _status: &Value) -> Option<&'static str> {
-        None
-    }
 
     /// What the daemon and the server have logged, over all boots.
     fn log(&self, node: usize) -> String;

@@ -5,7 +5,6 @@ use super::node::NodeView;
 use super::report::Report;
 use super::site::{NAMES, Site};
 use crm_collections::SortedSet;
-use serde_json::Value;
 use std::time::{Duration, Instant, SystemTime};
 
 /// Reading a stopped copy starts a server, so the contents are kept for this long.
@@ -217,7 +216,7 @@ impl<S: Site> Watch<S> {
                 _ => None,
             };
             let done = command.filter(|command| self.command(owner, command) == Some(0));
-            if let Some(repair) = done.or_else(|| self.site.repair(&problem)) {
+            if let Some(repair) = done {
                 self.log(&format!("  repaired: {}: {}", problem["what"], problem["why"]));
                 self.report.count(format!("repair: {repair}"), 1);
                 self.repaired = Some(Instant::now());
@@ -244,12 +243,7 @@ impl<S: Site> Watch<S> {
         }
         std::fs::write(&path, text).expect("the file for the logs");
 
-        let is_stuck = matches!(failure, Failure::DownBesideGoodCopy(_) | Failure::NoRest);
-        let mut statuses = self.views.iter().map(|view| &view.status).filter(|_| is_stuck);
-        match statuses.find_map(|status: &Value| self.site.agent_fault(status)) {
-            Some(fault) => self.report.agent_faults.push(format!("{fault}: {line}")),
-            None => self.report.failures.push(line),
-        }
+        self.report.failures.push(line);
         self.report
     }
 }

@@ -1,9 +1,10 @@
-//! The layout docs/layouts/redis.md, with Debian's unmodified agent. The servers have no
+//! The layout docs/layouts/redis.md. Unless a test says so, the servers have no
 //! persistence, so a key survives only if the right one is promoted.
 
 use super::support::{HEARTBEAT, TWO, WEB, bring_back, holds, patient, pids, say, wait_whole};
 use crm_core::data::replication::Server;
-use crm_tests::namespaces::{Laboratory, Options};
+use crm_tests::namespaces::{Laboratory, Options, in_network_of};
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -23,7 +24,8 @@ fn pair_with(more_settings: &str, more_groups: &str) -> Laboratory {
     std::fs::write(&file, [settings, more_settings].concat()).expect("written");
     lab.found(&patient(&format!(
         "cluster: lab\n{}{HEARTBEAT}{}services:\n\
-         \x20 kv: {{agent: ocf:heartbeat:redis, sync: off, user: root, rundir: /run/lock/redis, config: {}}}\n\
+         \x20 kv: {{agent: redis, sync: off, user: root, socket: /run/lock/redis/socket, \
+         pid_file: /run/lock/redis/pid, config: {}}}\n\
          groups:\n  writers: {{follow: kv primary, resources: [vip: {WEB}/24]}}\n{more_groups}",
         lab.nodes_yaml(),
         lab.fencing_yaml("5s", "300ms"),
@@ -199,6 +201,10 @@ fn a_replica_behind_a_slow_link_is_a_risk_until_it_has_caught_up() {
         assert!(service.copies[&"beta".into()].streams, "it has lost its connection");
         service.ledger.is_some_and(|ledger| ledger.standbys.is_empty())
     });
+    lab.wait("it has lost its role", LIMIT, |lab| {
+        let service = lab.view().and_then(|mut status| status.services.pop());
+        service.is_some_and(|it| !it.roles.contains_key(&"beta".into()))
+    });
     let status = beta.run("crm", &["status"]).stdout;
     assert!(status.contains("RISK"), "{status}");
     say(status);
@@ -293,4 +299,91 @@ fn the_service_returns_after_a_restart_a_stop_and_a_boot_of_all_nodes() {
     TWO.iter().for_each(|node| lab.power_on(node));
     TWO.iter().for_each(|node| lab.node_mut(node).start_daemon(&[]));
     returns(&lab, "boot");
+}
+
+fn wait_status(lab: &Laboratory, words: &str) {
+    lab.wait(words, LIMIT, |lab| lab.node("alpha").run("crm", &["status"]).stdout.contains(words));
+}
+
+#[test]
+fn the_data_position_is_in_no_key_and_outlasts_flushall() {
+    let lab = pair_with("rename-command CONFIG \"\"\n", "");
+    assert_eq!(ask(&lab, WEB, &["flushall"]), "OK");
+    assert_eq!(ask(&lab, WEB, &["set", "kept", "yes"]), "OK");
+    fails_over(&lab, "restart", "alpha", || _ = lab.node("alpha").crm(&["restart", "kv"]));
+    let keyspace = ask(&lab, WEB, &["info", "keyspace"]);
+    assert!(keyspace.contains("db0:keys=2,") && keyspace.lines().count() == 2, "{keyspace}");
+}
+
+#[test]
+#[ignore = "takes a minute: tests/run imports"]
+fn a_replica_whose_position_key_is_gone_counts_and_takes_over() {
+    // Such a server keeps its position in a key and cannot pause its writes, like Redis 6.0.
+    let mut lab = pair_with("rename-command FUNCTION \"\"\nrename-command CLIENT \"\"\n", "");
+    assert_eq!(ask(&lab, WEB, &["-n", "15", "exists", "crm:position"]), "1");
+    assert_eq!(ask(&lab, WEB, &["acl", "setuser", "default", "-hset"]), "OK");
+    assert_eq!(ask(&lab, WEB, &["-n", "15", "del", "crm:position"]), "1");
+    lab.power_off("beta");
+    bring_back(&mut lab, "beta");
+    lab.wait("beta is ready", LIMIT, |lab| {
+        lab.node("alpha").run("crm", &["status", "--check"]).code == 0
+    });
+    wait_standby(&lab, "beta");
+    fails_over(&lab, "power cut", "beta", || lab.power_off("alpha"));
+
+    bring_back(&mut lab, "alpha");
+    wait_standby(&lab, "alpha");
+    fails_over(&lab, "switchover", "alpha", || {
+        _ = lab.node("beta").crm(&["migrate", "kv", "alpha"])
+    });
+}
+
+#[test]
+fn a_full_server_keeps_its_role_and_its_clients() {
+    let lab = pair_with("maxclients 20\n", "");
+    let (server, address) = (pids(&lab, "alpha", "redis-server"), format!("{WEB}:6379"));
+    let connect = || Vec::from_iter((0..30).flat_map(|_| TcpStream::connect(&address)));
+    let clients = in_network_of(lab.client_process(), connect);
+    wait_status(&lab, "max number of clients");
+
+    drop(clients);
+    wait_status(&lab, "no problems");
+    assert!(holds(lab.node("alpha"), WEB) && pids(&lab, "alpha", "redis-server") == server);
+}
+
+#[test]
+fn a_server_that_exits_or_refuses_the_agent_fails_its_start_with_its_own_message() {
+    for (setting, message) in
+        [("maxmemroy 1gb", "maxmemroy"), ("user default on >new ~* +@all", "NOAUTH")]
+    {
+        let lab = pair();
+        let file = lab.directory.join("redis.conf");
+        let settings = std::fs::read_to_string(&file).expect("the settings");
+        std::fs::write(&file, settings + setting).expect("written");
+        fails_over(&lab, setting, "beta", || {
+            lab.node("alpha").run("crm", &["restart", "kv", "--no-wait"]);
+        });
+        wait_status(&lab, message);
+    }
+}
+
+#[test]
+#[ignore = "takes a minute: tests/run imports"]
+fn a_rejoin_keeps_the_old_data_and_a_new_password_needs_only_a_restart() {
+    let lab = pair();
+    lab.node("alpha").crm(&["service", "rejoin", "kv", "beta", "--yes"]);
+    wait_standby(&lab, "beta");
+    lab.node("beta").script("test -s /run/lock/redis/crm-old-*/dump.rdb");
+
+    // The running servers still have the earlier password when the file already has the next.
+    let file = lab.directory.join("redis.conf");
+    let settings = std::fs::read_to_string(&file).expect("the settings");
+    for password in ["first", "second"] {
+        let text = format!("{settings}requirepass {password}\nmasterauth {password}\n");
+        std::fs::write(&file, text).expect("written");
+        lab.node("alpha").crm(&["stop", "kv", "--yes"]);
+        lab.node("alpha").crm(&["start", "kv"]);
+        wait_status(&lab, "no problems");
+        assert_eq!(ask(&lab, WEB, &["--no-auth-warning", "-a", password, "get", "kept"]), "yes");
+    }
 }

@@ -163,3 +163,10 @@ pub(crate) fn setting(name: &str, default: u64) -> u64 {
 pub(crate) fn without_pause(config: &str) -> String {
     config.replace("deadtime: 1s", "deadtime: 1s, tolerated_pause: 0s")
 }
+
+/// How a service names the agent of its MariaDB or Redis.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Agent {
+    BuiltIn(crm_core::model::SyncMode),
+    OcfName,
+}

@@ -9,7 +9,6 @@ use client::Client;
 use crm_collections::SortedSet;
 use crm_tests::namespaces::{FenceMode, Laboratory};
 use crm_tests::ordinary_days::{NAMES, REBOOT_YAML, Site, Times, Write, start_daemon};
-use serde_json::Value;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -45,16 +44,6 @@ pub(crate) trait Database {
 
     /// The server's log files, relative to a node's disk.
     fn logs(&self) -> &'static [&'static str];
-
-    /// See [`Site::repair`].
-    fn repair(&self, _problem: &Value) -> Option<&'static str> {
-        None
-    }
-
-    /// See [`Site::agent_fault`].
-    fn agent_fault(&self, _status: &Value) -> Option<&'static str> {
-        None
-    }
 }
 
 pub(crate) struct DatabaseSite<D> {
@@ -171,14 +160,6 @@ impl<D: Database> Site for DatabaseSite<D> {
         let running = self.run(node, &self.database.scripts().rows).filter(|(code, _)| *code == 0);
         let rows = running.map(|(_, rows)| rows).or_else(|| self.rows_on_disk(node))?;
         rows.split_whitespace().map(|row| row.parse().ok()).collect()
-    }
-
-    fn repair(&mut self, problem: &Value) -> Option<&'static str> {
-        self.database.repair(problem)
-    }
-
-    fn agent_fault(&self, status: &Value) -> Option<&'static str> {
-        self.database.agent_fault(status)
     }
 
     fn log(&self, node: usize) -> String {

@@ -1,22 +1,24 @@
-//! Faults and commands on MariaDB and Redis under their OCF agents, while a client writes.
+//! Faults and commands on MariaDB and Redis, while a client writes.
 //!
 //! The judge compares the client's acknowledgements with the rows in the servers:
 //!
 //! - Only the primary's death may lose rows, and only those that the replica had not shown before.
+//!   With `sync: on`, nothing may.
 //! - A replica that is known to be disconnected is never promoted, and then no row is lost.
 //! - A connected replica does take over.
 //! - A copy that was wiped or restored from a backup costs no row that the other one has shown.
 //! - While the status is clean, both copies have the same rows.
 
+mod mixed_pair;
 mod ordinary_days;
 mod servers;
 mod writer;
 
-use super::mariadb::make_new_copy;
-use super::support::{TWO, WEB, holds, pids, say, setting, wait_whole};
+use super::support::{Agent, TWO, WEB, holds, pids, say, setting, wait_whole};
 use crm_collections::SortedSet;
 use crm_core::data::status::ManagedStatus;
-use crm_tests::namespaces::Laboratory;
+use crm_core::model::SyncMode;
+use crm_tests::namespaces::{Laboratory, Options};
 use crm_tests::random::{Draw, Rng};
 use servers::{Break, Damage, Kind};
 use std::time::{Duration, Instant};
@@ -79,17 +81,24 @@ struct Trial {
     writer: Writer,
     lab: Laboratory,
     kind: Kind,
+    is_synchronous: bool,
     /// The rows whose loss the judge has accepted.
     lost: SortedSet<u64>,
 }
 
 impl Trial {
     fn new(kind: Kind) -> Trial {
-        let lab = kind.install();
-        lab.node("alpha").crm(&["service", "init", "db"]);
-        let trial = Trial { writer: Writer::start(&lab, kind), lab, kind, lost: SortedSet::new() };
+        let trial = Trial::with(kind, Options::new(TWO, 1), Agent::BuiltIn(SyncMode::Off));
         trial.back_up();
         trial
+    }
+
+    fn with(kind: Kind, options: Options, agent: Agent) -> Trial {
+        let lab = kind.install(options, agent);
+        lab.node("alpha").crm(&["service", "init", "db"]);
+        let (writer, is_synchronous) =
+            (Writer::start(&lab, kind), agent == Agent::BuiltIn(SyncMode::On));
+        Trial { writer, lab, kind, is_synchronous, lost: SortedSet::new() }
     }
 
     /// Backs up both copies, and waits until the backups are noticeably old.
@@ -170,17 +179,10 @@ impl Trial {
         }
     }
 
-    /// Follows the status if it asks for a new copy, until it is clean and the copies are equal.
-    fn wait_equal_copies(&self, primary: &str, replica: &str, may_differ: bool) {
-        let mut may_copy = may_differ && self.kind == Kind::Mariadb;
-        self.wait("the status is clean", LIMIT, |lab| {
+    /// Waits until the status is clean and the copies are equal.
+    fn wait_equal_copies(&self, primary: &str, replica: &str) {
+        self.wait("the status is clean", LIMIT, |_| {
             let copy = self.service().copies.remove(&replica.into()).unwrap_or_default();
-            if may_copy && copy.problem.is_some_and(|it| it.contains("make a new copy")) {
-                assert!(self.warns_of_standby(primary) && self.counts(replica) != Some(true));
-                say(format!("  {replica} differs, and gets a new copy"));
-                make_new_copy(lab, primary, replica);
-                may_copy = false;
-            }
             copy.streams && self.counts(replica) == Some(true) && !self.warns_of_standby(primary)
         });
 
@@ -189,14 +191,6 @@ impl Trial {
             self.expect_no_extra_rows(replica);
             self.kind.rows(lab, replica).is_some_and(|rows| all.is_subset(&rows))
         });
-    }
-
-    /// MariaDB does not start without files. Its operator begins with the last backup.
-    fn replace_wiped_mariadb(&mut self, node: &str) {
-        self.wait("the status warns", LIMIT, |_| self.warns_of_standby(node));
-        self.power_off_replica(node);
-        self.kind.damage(&self.lab, node, Damage::Restore);
-        self.boot(node);
     }
 
     fn power_off_replica(&mut self, replica: &str) {
@@ -214,11 +208,10 @@ impl Trial {
         TWO.iter().for_each(|node| self.lab.node_mut(node).start_daemon(&[]));
         wait_whole(&self.lab);
 
-        // Redis goes on by itself. MariaDB waits for an operator's choice.
+        // If the data may have been restored on purpose, the cluster waits for an operator's choice.
         self.wait("the replica's data count", LIMIT, |lab| {
             let Some(ledger) = self.service().ledger else { return false };
-            let is_down = ledger.rollback.is_some() || how == Damage::Wipe;
-            if self.kind == Kind::Mariadb && is_down && ledger.vacant.is_some() {
+            if self.kind == Kind::Mariadb && ledger.rollback.is_some() && ledger.vacant.is_some() {
                 let promote = ["service", "promote", "db", replica, "--yes", "--no-wait"];
                 lab.node(replica).run("crm", &promote);
             }
@@ -304,7 +297,11 @@ impl Trial {
         self.wait("the status does not warn", PROMPTLY, |_| !self.warns_of_standby(primary));
         if let Link::JustBroken(how) | Link::KnownBroken(how) = link {
             self.kind.disconnect(&self.lab, replica, how);
-            self.wait_writes();
+            match self.is_synchronous {
+                // A commit now waits for the replica.
+                true => self.lab.beats(primary, 5),
+                false => _ = self.wait_writes(),
+            }
         }
         let is_known = matches!(link, Link::KnownBroken(_));
         if is_known {
@@ -319,7 +316,12 @@ impl Trial {
         let missing = &expected - &self.kind.rows(&self.lab, serving).expect("the rows");
 
         let dies = matches!(step, Step::Crash | Step::PowerCut | Step::DamagePrimary(_));
-        let is_excused = |row| dies && !is_known && serving == replica && !replicated.contains(row);
+        let is_excused = |row| {
+            dies && !self.is_synchronous
+                && !is_known
+                && serving == replica
+                && !replicated.contains(row)
+        };
         assert!(missing.iter().all(is_excused), "{what} lost {missing:?}\n{}", self.lab.logs());
         let moves = dies || matches!(step, Step::Migrate | Step::Standby | Step::Shutdown);
         if is_known || (moves && link == Link::Connected) {
@@ -335,18 +337,14 @@ impl Trial {
         if let Link::JustBroken(how) | Link::KnownBroken(how) = link {
             self.kind.reconnect(&self.lab, replica, how);
         }
-        let damage = match step {
-            Step::DamagePrimary(how) | Step::DamageReplica(how) => Some(how),
-            _ => None,
-        };
-        if self.kind == Kind::Mariadb && damage == Some(Damage::Wipe) {
-            self.replace_wiped_mariadb(other);
-        }
         if (step, link) == (Step::Restart, Link::Connected) {
             self.wait_replica(other, PROMPTLY);
         }
-        self.wait_equal_copies(serving, other, damage.is_some() || (dies && serving == replica));
-        if damage == Some(Damage::Restore) {
+        self.wait_equal_copies(serving, other);
+        if matches!(
+            step,
+            Step::DamagePrimary(Damage::Restore) | Step::DamageReplica(Damage::Restore)
+        ) {
             self.back_up();
         }
         let (lost, all, took) = (missing.len(), expected.len(), begun.elapsed());
@@ -358,8 +356,9 @@ fn other_than(node: &str) -> &'static str {
     if node == TWO[0] { TWO[1] } else { TWO[0] }
 }
 
-fn random_steps(kind: Kind) {
-    let (mut rng, mut trial) = (Rng::with_seed(setting("CRM_SEED", 1)), Trial::new(kind));
+/// Draws from `all` while the link works, and else from the first `with_broken_link` of them.
+fn random_steps(mut trial: Trial, all: &[Step], with_broken_link: usize) {
+    let mut rng = Rng::with_seed(setting("CRM_SEED", 1));
     for _ in 0..setting("CRM_FAULTS", 100) {
         let how = *rng.pick(&[Break::Silent, Break::Reconnecting, Break::Misconfigured]);
         let link = *rng.pick(&[
@@ -368,7 +367,7 @@ fn random_steps(kind: Kind) {
             Link::JustBroken(how),
             Link::KnownBroken(how),
         ]);
-        let steps = if link == Link::Connected { &STEPS } else { &STEPS[..WITH_BROKEN_LINK] };
+        let steps = if link == Link::Connected { all } else { &all[..with_broken_link] };
         trial.take(*rng.pick(steps), link);
     }
 }
@@ -376,13 +375,21 @@ fn random_steps(kind: Kind) {
 #[test]
 #[ignore = "takes half an hour: tests/run replicas"]
 fn i8_random_faults_and_commands_on_mariadb() {
-    random_steps(Kind::Mariadb);
+    random_steps(Trial::new(Kind::Mariadb), &STEPS, WITH_BROKEN_LINK);
+}
+
+#[test]
+#[ignore = "takes half an hour: tests/run replicas"]
+fn i8_random_faults_lose_no_row_of_a_synchronous_mariadb() {
+    use Step::{Crash, PowerCut, ReplicaCrash, ReplicaPowerCut};
+    let trial = Trial::with(Kind::Mariadb, Options::new(TWO, 1), Agent::BuiltIn(SyncMode::On));
+    random_steps(trial, &[Crash, PowerCut, ReplicaCrash, ReplicaPowerCut], 2);
 }
 
 #[test]
 #[ignore = "takes half an hour: tests/run replicas"]
 fn i8_random_faults_and_commands_on_redis() {
-    random_steps(Kind::Redis);
+    random_steps(Trial::new(Kind::Redis), &STEPS, WITH_BROKEN_LINK);
 }
 
 #[test]

@@ -1,29 +1,30 @@
 //! Ordinary days on MariaDB and Redis, under the judge of availability.
 
 use super::servers::Kind;
-use super::{other_than, writer};
+use super::writer;
 use crate::database_site::{Database, DatabaseSite, Scripts, Session};
-use crate::mariadb::make_new_copy;
-use crm_tests::namespaces::Laboratory;
+use crate::support::{Agent, TWO};
+use crm_core::model::SyncMode;
+use crm_tests::namespaces::{Laboratory, Options};
 use crm_tests::ordinary_days;
-use serde_json::Value;
 
-struct Replicas {
+struct Replicas<const IS_ASYNCHRONOUS: bool> {
     lab: Laboratory,
     kind: Kind,
 }
 
-impl Replicas {
-    fn site(kind: Kind) -> DatabaseSite<Replicas> {
-        let lab = kind.install();
+impl<const IS_ASYNCHRONOUS: bool> Replicas<IS_ASYNCHRONOUS> {
+    fn site(kind: Kind) -> DatabaseSite<Self> {
+        let sync = if IS_ASYNCHRONOUS { SyncMode::Off } else { SyncMode::On };
+        let lab = kind.install(Options::new(TWO, 1), Agent::BuiltIn(sync));
         lab.node("alpha").crm(&["service", "init", "db"]);
         lab.wait_running("writers", "alpha");
         DatabaseSite::new(Replicas { lab, kind })
     }
 }
 
-impl Database for Replicas {
-    const IS_ASYNCHRONOUS: bool = true;
+impl<const IS_ASYNCHRONOUS: bool> Database for Replicas<IS_ASYNCHRONOUS> {
+    const IS_ASYNCHRONOUS: bool = IS_ASYNCHRONOUS;
 
     fn lab(&self) -> &Laboratory {
         &self.lab
@@ -66,7 +67,8 @@ impl Database for Replicas {
                 rows: format!("timeout 10 {client} -e SMEMBERS orders"),
                 private_server: format!(
                     "mkdir /run/lock/redis; \
-                     exec redis-server {at}/redis.conf --unixsocket /run/lock/redis/redis.sock"
+                     exec {} {at}/redis.conf --unixsocket /run/lock/redis/redis.sock",
+                    self.kind.program()
                 ),
             },
         }
@@ -83,28 +85,22 @@ impl Database for Replicas {
     fn logs(&self) -> &'static [&'static str] {
         &["mysql/error.log", "redis/redis.log"]
     }
-
-    fn repair(&self, problem: &Value) -> Option<&'static str> {
-        let is_asked = problem["why"].as_str()?.contains("make a new copy");
-        let replica = problem["node"].as_str().filter(|_| is_asked)?;
-        make_new_copy(&self.lab, other_than(replica), replica);
-        Some("a new copy")
-    }
-
-    fn agent_fault(&self, status: &Value) -> Option<&'static str> {
-        let mut problems = status["problems"].as_array()?.iter();
-        problems.any(|it| it["code"] == "server-fault").then_some("the agent fails on a server")
-    }
 }
 
 #[test]
 #[ignore = "takes twenty minutes: tests/run replicas"]
 fn i4_ordinary_days_on_mariadb() {
-    ordinary_days::run("mariadb", 200, || Replicas::site(Kind::Mariadb));
+    ordinary_days::run("mariadb", 200, || Replicas::<true>::site(Kind::Mariadb));
+}
+
+#[test]
+#[ignore = "takes twenty minutes: tests/run replicas"]
+fn i4_ordinary_days_on_synchronous_mariadb() {
+    ordinary_days::run("mariadb-sync", 200, || Replicas::<false>::site(Kind::Mariadb));
 }
 
 #[test]
 #[ignore = "takes twenty minutes: tests/run replicas"]
 fn i4_ordinary_days_on_redis() {
-    ordinary_days::run("redis", 200, || Replicas::site(Kind::Redis));
+    ordinary_days::run("redis", 200, || Replicas::<true>::site(Kind::Redis));
 }

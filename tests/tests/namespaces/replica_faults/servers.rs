@@ -1,7 +1,7 @@
 //! The two kinds of servers: how to install them, read their rows and break their replication.
 
 use crate::mariadb::{self, shell};
-use crate::support::{HEARTBEAT, TWO, WEB, patient, pids};
+use crate::support::{Agent, HEARTBEAT, TWO, WEB, patient, pids};
 use crm_collections::SortedSet;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::process::Command;
@@ -36,11 +36,11 @@ pub(super) enum Damage {
 
 impl Kind {
     /// A cluster with the service `db`, whose servers keep every acknowledged write on disk.
-    pub(super) fn install(self) -> Laboratory {
+    pub(super) fn install(self, options: Options, agent: Agent) -> Laboratory {
         if self == Kind::Mariadb {
-            return mariadb::installed();
+            return mariadb::installed(options, agent);
         }
-        let mut lab = Laboratory::new(Options::new(TWO, 1));
+        let mut lab = Laboratory::new(options);
         let settings = format!(
             "dir {REDIS_AT}\nlogfile redis.log\nappendonly yes\nappendfsync always\nrequirepass secret\n\
              masterauth secret\nrepl-diskless-sync-delay 0\nrepl-ping-replica-period 1\n"
@@ -50,9 +50,17 @@ impl Kind {
             std::fs::write(lab.node(node).disk.join("redis/redis.conf"), &settings)
                 .expect("written");
         }
+        let parameters = match agent {
+            Agent::OcfName => "agent: ocf:heartbeat:redis, rundir: /run/lock/redis".to_owned(),
+            Agent::BuiltIn(_) => format!(
+                "agent: redis, program: {}, socket: /run/lock/redis/redis.sock, \
+                 pid_file: /run/lock/redis/redis.pid",
+                self.program()
+            ),
+        };
         lab.found(&patient(&format!(
             "cluster: lab\n{}{HEARTBEAT}{}services:\n\
-             \x20 db: {{agent: ocf:heartbeat:redis, sync: off, user: root, rundir: /run/lock/redis, \
+             \x20 db: {{{parameters}, sync: off, user: root, \
              config: {REDIS_AT}/redis.conf}}\n\
              groups:\n  writers: {{follow: db primary, resources: [vip: {WEB}/24]}}\n",
             lab.nodes_yaml(),
@@ -102,14 +110,16 @@ impl Kind {
         self.either(3306, 6379)
     }
 
+    /// `CRM_REDIS=valkey` chooses that server.
     pub(super) fn program(self) -> &'static str {
-        self.either("mariadbd", "redis-server")
+        let is_valkey = std::env::var("CRM_REDIS").is_ok_and(|it| it == "valkey");
+        self.either("mariadbd", if is_valkey { "valkey-server" } else { "redis-server" })
     }
 
     /// The command that connects to the server of the node on which it runs.
     pub(super) fn client(self) -> &'static str {
         self.either(
-            "mariadb --no-defaults -N -S /run/lock/mysqld/socket",
+            "mariadb --no-defaults --skip-ssl -N -S /run/lock/mysqld/socket",
             "env REDISCLI_AUTH=secret redis-cli -s /run/lock/redis/redis.sock",
         )
     }
@@ -152,8 +162,6 @@ impl Kind {
 
     /// A new connection saves the wait for TCP's retransmissions.
     pub(super) fn reconnect(self, lab: &Laboratory, replica: &str, how: Break) {
-        // Redis 7.0 never applies a write again if a working link is killed at the end of the
-        // agent's `CLIENT PAUSE`, so this comes before the repair.
         if self == Kind::Redis {
             self.ask(lab, replica, "CLIENT KILL TYPE master\nCONFIG SET masterauth secret");
         }

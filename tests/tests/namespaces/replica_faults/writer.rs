@@ -63,11 +63,10 @@ pub(super) fn connect(kind: Kind) -> io::Result<TcpStream> {
 pub(super) fn write(kind: Kind, stream: &TcpStream, number: u64) -> io::Result<()> {
     match kind {
         Kind::Redis => redis_request(stream, &format!("SADD orders {number}"), ":1"),
-        // A replica that has crashed may apply its last transaction twice.
         Kind::Mariadb => mysql_request(
             stream,
             0,
-            format!("\x03REPLACE INTO shop.orders VALUES ({number})").as_bytes(),
+            format!("\x03INSERT INTO shop.orders VALUES ({number})").as_bytes(),
         ),
     }
 }

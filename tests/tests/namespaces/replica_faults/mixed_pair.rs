@@ -1,0 +1,63 @@
+//! A rolling upgrade of a pair that the OCF agents ran, and the way back. `CRM_RELEASED` names the
+//! program of 0.5.0.
+
+use super::servers::Kind;
+use super::{LIMIT, Link, Step, Trial};
+use crate::support::{Agent, TWO, pids, wait_whole};
+use crm_core::data::replication::Server;
+use crm_tests::namespaces::{Options, crm_program};
+use std::path::{Path, PathBuf};
+
+impl Trial {
+    fn change_program(&mut self, node: &str, program: &Path) {
+        let servers = |trial: &Trial| {
+            TWO.iter().map(|it| pids(&trial.lab, it, trial.kind.program())).collect()
+        };
+        let (before, (_, replica)): (Vec<_>, _) = (servers(self), self.wait_writes());
+        self.lab.node_mut(node).upgrade(program);
+        wait_whole(&self.lab);
+        self.wait_writes();
+        self.wait_replica(replica, LIMIT);
+        assert_eq!(servers(self), before, "a server was restarted\n{}", self.lab.logs());
+    }
+}
+
+fn there_and_back(kind: Kind, order: [&str; 2]) {
+    let released =
+        PathBuf::from(std::env::var_os("CRM_RELEASED").expect("use `tests/run replicas`"));
+    let mut options = Options::new(TWO, 1);
+    options.program = Some(released.clone());
+    let mut trial = Trial::with(kind, options, Agent::OcfName);
+    trial.wait_replica("beta", LIMIT);
+
+    let present = crm_program();
+    let steps = [Step::Migrate, Step::ReplicaCrash, Step::Migrate, Step::Restart];
+    for node in order {
+        trial.change_program(node, &present);
+        steps.into_iter().for_each(|step| trial.take(step, Link::Connected));
+    }
+
+    // The laboratory's first process reaps nothing, and the OCF agent would wait for a zombie.
+    trial.lab.node("beta").crm(&["standby", "beta"]);
+    trial.wait("its server stops", LIMIT, |_| {
+        trial.service().copies[&"beta".into()].server == Server::Stopped
+    });
+    trial.lab.node_mut("beta").upgrade(&released);
+    wait_whole(&trial.lab);
+    trial.lab.node("beta").crm(&["online", "beta"]);
+    [Step::Migrate; 2].into_iter().for_each(|step| trial.take(step, Link::Connected));
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run replicas"]
+fn mariadb_switches_over_between_the_releases() {
+    there_and_back(Kind::Mariadb, ["beta", "alpha"]);
+    there_and_back(Kind::Mariadb, ["alpha", "beta"]);
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run replicas"]
+fn redis_switches_over_between_the_releases() {
+    there_and_back(Kind::Redis, ["beta", "alpha"]);
+    there_and_back(Kind::Redis, ["alpha", "beta"]);
+}
