@@ -8,13 +8,10 @@ fencing:
   beta: {agent: fence_ipmilan, ip: 10.1.0.2, lanplus: 1, username: crm, password_file: /etc/crm/beta.ipmi}
 services:
   db:
-    agent: ocf:heartbeat:mysql
-    sync: off
-    # The default, mysqld_safe, restarts a crashed server without the cluster.
-    binary: /usr/sbin/mariadbd
-    replication_user: repl
-    replication_passwd: CHANGE-ME
-    timeouts: {start: 10m}
+    agent: mysql
+    datadir: /var/lib/mysql
+    socket: /run/mysqld/mysqld.sock
+    password_file: /etc/crm/mariadb.password
 groups:
   writers: {follow: db primary, reset_connections: always, needs: [uplink], resources: [vip: 192.0.2.100/24]}
 checks:

@@ -7,7 +7,7 @@ fencing:
   alpha: {agent: fence_ipmilan, ip: 10.1.0.1, lanplus: 1, username: crm, password_file: /etc/crm/alpha.ipmi}
   beta: {agent: fence_ipmilan, ip: 10.1.0.2, lanplus: 1, username: crm, password_file: /etc/crm/beta.ipmi}
 services:
-  kv: {agent: "ocf:heartbeat:redis", sync: off}
+  kv: {agent: redis, sync: off}
 groups:
   writers: {follow: kv primary, reset_connections: always, needs: [uplink], resources: [vip: 192.0.2.100/24]}
 checks:
