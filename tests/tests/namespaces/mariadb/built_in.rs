@@ -41,7 +41,11 @@ fn i8_a_copy_under_load_has_every_kind_of_table_and_leaves_other_files_alone() {
         CREATE TABLE past (x FLOAT) WITH SYSTEM VERSIONING; INSERT INTO past VALUES (1234567); DELETE FROM past; \
         CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 7; \
         CREATE EVENT e ON SCHEDULE EVERY 1 SECOND DO INSERT INTO ticks VALUES ()";
-    pair.ask_node("alpha", &format!("SET binlog_format=ROW; {schema}")).expect("the tables");
+    // On a busy machine, this takes longer than `ask_node` waits.
+    let schema = format!("SET NAMES utf8mb4, binlog_format=ROW; {schema}");
+    let arguments = ["--no-defaults", "-S", "/run/lock/mysqld/socket", "shop", "-e", &schema];
+    let done = pair.lab.node("alpha").run("mariadb", &arguments);
+    assert_eq!(done.code, 0, "{}", done.stderr);
     pair.ask_node("alpha", r"SET PASSWORD FOR repl@'%' = PASSWORD('Grüße\\ ''x')")
         .expect("a password");
     for node in TWO {
@@ -124,7 +128,13 @@ fn a_planned_move_waits_until_the_replica_has_applied_a_job_that_has_just_arrive
         assert!(is_applied || writer.as_deref() == Some("alpha"), "{}", pair.lab.logs());
         is_applied
     });
-    pair.wait_standby(if holds(pair.lab.node("alpha"), WEB) { "beta" } else { "alpha" });
+
+    // The command is refused if the replica has already reported its lag.
+    pair.lab.wait("beta serves", LIMIT, |lab| {
+        lab.node("alpha").run("crm", &["migrate", "db", "beta"]);
+        holds(lab.node("beta"), WEB)
+    });
+    pair.wait_standby("alpha");
 }
 
 #[test]
