@@ -101,7 +101,10 @@ impl Rulebook<'_> {
         let Service { id, agent, .. } = service;
         let can_wait =
             self.agents.description(agent).is_some_and(|it| it.meta.action(SYNC).is_some());
-        let (why, instead) = match service.nodes.len() {
+        // The list is filled in only after the rules have been checked.
+        let copies =
+            if service.nodes.is_empty() { self.cluster.nodes.len() } else { service.nodes.len() };
+        let (why, instead) = match copies {
             _ if !can_wait => (
                 "it replicates asynchronously",
                 "set `sync: off`, and accept that a failover can lose writes",
