@@ -32,8 +32,10 @@ fn i8_an_empty_replica_gets_a_copy_and_takes_over_with_every_order() {
 fn i8_a_copy_under_load_has_every_kind_of_table_and_leaves_other_files_alone() {
     let pair = Pair::serving(ASYNCHRONOUS, "event_scheduler=ON\n");
     let schema = "CREATE TABLE `odd ``name` (n INT AUTO_INCREMENT PRIMARY KEY) ENGINE=MyISAM; \
-        CREATE TABLE large (n INT PRIMARY KEY, b BLOB) SELECT seq AS n, RANDOM_BYTES(500) AS b FROM seq_1_to_50000; \
-        CREATE TABLE ticks (n INT AUTO_INCREMENT PRIMARY KEY); CREATE VIEW v AS SELECT * FROM `odd ``name`; \
+        CREATE TABLE large (n INT PRIMARY KEY, b BLOB) \
+        SELECT seq AS n, RANDOM_BYTES(500) AS b FROM seq_1_to_50000; \
+        CREATE TABLE ticks (n INT AUTO_INCREMENT PRIMARY KEY); \
+        CREATE VIEW v AS SELECT * FROM `odd ``name`; \
         CREATE TRIGGER t AFTER INSERT ON `odd ``name` FOR EACH ROW INSERT INTO ticks VALUES (); \
         CREATE TABLE places (x FLOAT, kind ENUM('b', 'ä'), flags BIT(9), at TIMESTAMP(6), p POINT, \
         hidden INT INVISIBLE DEFAULT 3, twice DOUBLE AS (2 * x) STORED); \
