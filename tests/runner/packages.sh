@@ -29,7 +29,7 @@ install_unstarted() (
 unit_packages() {
     # For the demo, which is run to its end, for processes that nothing ends, and for real filesystems.
     need iproute2 ip util-linux unshare hostname hostname python3 python3 iputils-ping ping \
-        procps sysctl e2fsprogs mke2fs btrfs-progs mkfs.btrfs openssl openssl tmux tmux nfs-kernel-server exportfs
+        procps sysctl e2fsprogs mke2fs btrfs-progs mkfs.btrfs openssl openssl curl curl tmux tmux nfs-kernel-server exportfs
 }
 
 node_packages() { need iproute2 ip nftables nft util-linux unshare procps ps python3 python3 curl curl iputils-ping ping; }

@@ -29,6 +29,7 @@ mod sbd;
 mod templates;
 mod unfinished;
 mod uplinks;
+pub mod web;
 mod witness;
 mod yaml_mistakes;
 mod yaml_parser;

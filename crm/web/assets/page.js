@@ -196,7 +196,10 @@ function draw() {
 
 async function refresh() {
   try {
-    const answer = await fetch("dashboard.json", { signal: AbortSignal.timeout(8000) });
+    // The page's own URL may contain a login, which fetch() would refuse.
+    const url = new URL("dashboard.json", location.origin + location.pathname);
+    const answer = await fetch(url, { signal: AbortSignal.timeout(8000) });
+    if (answer.status === 401) throw new Error("the login was refused. Reload the page to log in again.");
     const body = await answer.json();
     if (!answer.ok) throw new Error(body.error);
     state = body;

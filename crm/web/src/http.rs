@@ -1,17 +1,23 @@
 //! The HTTP server: read-only, one request for each connection, and limits on slow and many clients.
 
+use crate::access::{Access, Login, Policy};
 use crate::clients::{Client, Clients};
 use hyper::body::Incoming;
-use hyper::header::CONTENT_TYPE;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use std::future::ready;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_rustls::TlsAcceptor;
 
 /// Requests that are answered at once. Further ones wait.
 const THREADS_MAX: usize = 32;
@@ -19,9 +25,12 @@ const THREADS_MAX: usize = 32;
 const OTHERS_MAX: usize = 4;
 /// The longest request, with all its headers.
 const REQUEST_BYTES_MAX: usize = 16 * 1024;
-/// How long a client may take to send its request, and how long a whole connection may last.
+/// How long a client may take for its TLS handshake, and then to send its request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 3 } else { 10 });
+/// How long a whole connection may last.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// The first byte that a TLS client sends.
+const TLS_HANDSHAKE: u8 = 22;
 
 const BUSY: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\n\r\ntoo many clients; try again\n";
@@ -37,7 +46,7 @@ const HEADERS: [(&str, &str); 4] = [
     ),
 ];
 
-type Route = Arc<dyn Fn(&str) -> Response + Send + Sync>;
+type HttpResponse = hyper::Response<String>;
 
 /// What a route answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,23 +62,47 @@ impl Response {
     }
 }
 
+/// What all connections share.
+struct Server {
+    route: Box<dyn Fn(&str) -> Response + Send + Sync>,
+    access: Access,
+    others: Arc<Semaphore>,
+    /// One password is checked at a time, so that failed logins cannot occupy every processor.
+    password_checks: Arc<Semaphore>,
+}
+
+struct Connection {
+    server: Arc<Server>,
+    client: Client,
+    /// The policy in force when the client connected.
+    policy: Arc<Policy>,
+}
+
 /// Serves until the process ends. `route` gets the path with its query, and may block.
 pub(crate) fn serve(
     listener: std::net::TcpListener,
+    access: Access,
     route: impl Fn(&str) -> Response + Send + Sync + 'static,
 ) -> io::Result<()> {
     listener.set_nonblocking(true)?;
-    let (route, clients) = (Arc::new(route), Arc::new(Clients::default()));
-    let others = Arc::new(Semaphore::new(OTHERS_MAX));
+    let clients = Arc::new(Clients::default());
+    let server = Arc::new(Server {
+        route: Box::new(route),
+        access,
+        others: Arc::new(Semaphore::new(OTHERS_MAX)),
+        password_checks: Arc::new(Semaphore::new(1)),
+    });
+
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.max_blocking_threads(THREADS_MAX).enable_all().build()?.block_on(async {
         let listener = TcpListener::from_std(listener)?;
         loop {
             match listener.accept().await.map(|(stream, _)| (stream, clients.admit())) {
                 Ok((stream, Some(client))) => {
-                    let (route, others) = (route.clone(), others.clone());
-                    tokio::spawn(connection(stream, Arc::new(client), route, others));
+                    let (server, policy) = (server.clone(), server.access.policy());
+                    tokio::spawn(Arc::new(Connection { server, client, policy }).run(stream));
                 }
+                Ok((_, None)) if server.access.has_tls() => {}
                 Ok((stream, None)) => drop(stream.into_std().map(|mut it| it.write(BUSY))),
                 // Out of descriptors.
                 Err(_) if clients.close_oldest() => {}
@@ -81,55 +114,120 @@ pub(crate) fn serve(
     })
 }
 
-async fn connection(stream: TcpStream, client: Arc<Client>, route: Route, others: Arc<Semaphore>) {
-    let asker = client.clone();
-    let service = move |request| respond(request, asker.clone(), route.clone(), others.clone());
-    let served = http1::Builder::new()
+impl Connection {
+    async fn run(self: Arc<Self>, stream: TcpStream) {
+        tokio::select! {
+            _ = timeout(CONNECTION_TIMEOUT, self.serve(stream)) => {}
+            () = self.client.displaced() => {}
+        }
+    }
+
+    async fn serve(self: &Arc<Self>, stream: TcpStream) -> io::Result<()> {
+        let respond = |request| self.clone().respond(request);
+        let Some(tls) = &self.policy.tls else { return exchange(stream, respond).await };
+
+        let (deadline, mut first_byte) = (Instant::now() + REQUEST_TIMEOUT, [0]);
+        timeout_at(deadline, stream.peek(&mut first_byte)).await??;
+        if first_byte != [TLS_HANDSHAKE] {
+            let refusal = || Response::text(400, "this port expects TLS; use https://\n");
+            return exchange(stream, |_| ready(self.with_headers(refusal()))).await;
+        }
+
+        // The handshake and the answer are several small writes, which must not wait for an ACK.
+        stream.set_nodelay(true)?;
+        // Boxed, so that a connection without TLS does not pay for its large state.
+        let handshake = TlsAcceptor::from(tls.clone()).accept(stream);
+        let stream = Box::new(Box::pin(timeout_at(deadline, handshake)).await??);
+        exchange(stream, respond).await
+    }
+
+    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> io::Result<HttpResponse> {
+        let target = request.uri().path_and_query().map_or("", |target| target.as_str()).to_owned();
+        let is_health = target.starts_with("/health");
+        // HAProxy's `option httpchk` asks with OPTIONS.
+        let reads = matches!(*request.method(), Method::GET | Method::HEAD)
+            || is_health && request.method() == Method::OPTIONS;
+        if !reads {
+            return self.with_headers(Response::text(405, "this service is read-only; use GET\n"));
+        }
+
+        if is_health {
+            self.client.awaits_health();
+        }
+        let may_read = self.may_read(request.headers().get(AUTHORIZATION), is_health).await;
+        if !may_read && !is_health {
+            return self.with_headers(Response::text(401, "log in with a user and a password\n"));
+        }
+
+        let turn =
+            if is_health { None } else { self.server.others.clone().acquire_owned().await.ok() };
+        // The turn lasts until the answer is counted, even if the client has left.
+        let connection = self.clone();
+        let answer = move || {
+            let response = (connection.server.route)(&target);
+            let response = if may_read { response } else { Response::text(response.status, "") };
+            connection.client.answered(response.body.len());
+            drop(turn);
+            response
+        };
+        self.with_headers(spawn_blocking(answer).await?)
+    }
+
+    /// Whether the client has logged in, or needs no login.
+    async fn may_read(&self, authorization: Option<&HeaderValue>, is_health: bool) -> bool {
+        let Some(users) = self.policy.users.clone() else { return true };
+        let Some(login) = authorization.and_then(|header| Login::parse(header.as_bytes())) else {
+            return false;
+        };
+        if users.remembers(&login) {
+            return true;
+        }
+
+        // A health check does without its details rather than wait behind other logins.
+        let checks = self.server.password_checks.clone();
+        let turn = if is_health {
+            checks.try_acquire_owned().ok()
+        } else {
+            checks.acquire_owned().await.ok()
+        };
+        let Some(turn) = turn else { return false };
+        let check = move || {
+            let is_valid = users.verify(&login);
+            drop(turn);
+            is_valid
+        };
+        spawn_blocking(check).await.unwrap_or(false)
+    }
+
+    fn with_headers(&self, Response { status, kind, body }: Response) -> io::Result<HttpResponse> {
+        let mut head = hyper::Response::builder().status(status).header(CONTENT_TYPE, kind);
+        if status == 401 {
+            head = head.header(WWW_AUTHENTICATE, "Basic realm=\"crm\", charset=\"UTF-8\"");
+        }
+        let head = HEADERS.into_iter().fold(head, |head, (name, value)| head.header(name, value));
+
+        let mut response = head.body(body).map_err(io::Error::other)?;
+        // A configured header replaces the built-in one of that name.
+        response.headers_mut().extend(self.policy.headers.clone());
+        Ok(response)
+    }
+}
+
+/// Reads one request, and writes its response.
+async fn exchange<F: Future<Output = io::Result<HttpResponse>>>(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    respond: impl Fn(Request<Incoming>) -> F,
+) -> io::Result<()> {
+    http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(REQUEST_TIMEOUT)
         .max_buf_size(REQUEST_BYTES_MAX)
         .keep_alive(false)
         .half_close(true)
         .title_case_headers(true)
-        .serve_connection(TokioIo::new(stream), service_fn(service));
-    tokio::select! {
-        _ = tokio::time::timeout(CONNECTION_TIMEOUT, served) => {}
-        () = client.displaced() => {}
-    }
-}
-
-async fn respond(
-    request: Request<Incoming>,
-    client: Arc<Client>,
-    route: Route,
-    others: Arc<Semaphore>,
-) -> io::Result<hyper::Response<String>> {
-    let target = request.uri().path_and_query().map_or("", |target| target.as_str()).to_owned();
-    let is_health = target.starts_with("/health");
-    // HAProxy's `option httpchk` asks with OPTIONS.
-    let reads = matches!(*request.method(), Method::GET | Method::HEAD)
-        || is_health && request.method() == Method::OPTIONS;
-    let Response { status, kind, body } = if reads {
-        let turn = if is_health {
-            client.awaits_health();
-            None
-        } else {
-            others.acquire_owned().await.ok()
-        };
-        // The turn lasts until the answer is counted, even if the client has left.
-        let answer = move || {
-            let response = route(&target);
-            client.answered(response.body.len());
-            drop(turn);
-            response
-        };
-        tokio::task::spawn_blocking(answer).await?
-    } else {
-        Response::text(405, "this service is read-only; use GET\n")
-    };
-    let head = hyper::Response::builder().status(status).header(CONTENT_TYPE, kind);
-    let head = HEADERS.into_iter().fold(head, |head, (name, value)| head.header(name, value));
-    head.body(body).map_err(io::Error::other)
+        .serve_connection(TokioIo::new(stream), service_fn(respond))
+        .await
+        .map_err(io::Error::other)
 }
 
 #[cfg(test)]
@@ -142,7 +240,8 @@ mod tests {
     fn start() -> SocketAddr {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("its address");
-        std::thread::spawn(|| serve(listener, |target| Response::text(200, target)));
+        let echo = |target: &str| Response::text(200, target);
+        std::thread::spawn(move || serve(listener, Access::default(), echo));
         address
     }
 

@@ -6,6 +6,7 @@
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod access;
 mod clients;
 mod dashboard;
 mod health;
@@ -13,6 +14,8 @@ mod http;
 mod metrics;
 mod routes;
 mod status_cache;
+
+pub use access::{Access, AccessError};
 
 use status_cache::Source;
 use std::io;
@@ -45,11 +48,11 @@ impl Web {
         self.listener.local_addr()
     }
 
-    /// Serves until the process ends.
+    /// Serves until the process ends, to the clients that `access` admits.
     ///
     /// # Errors
     /// The event loop cannot be set up.
-    pub fn serve(self) -> io::Result<()> {
-        http::serve(self.listener, move |target| routes::answer(target, &self.source))
+    pub fn serve(self, access: Access) -> io::Result<()> {
+        http::serve(self.listener, access, move |target| routes::answer(target, &self.source))
     }
 }

@@ -76,7 +76,7 @@ pub(crate) struct Report {
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Web {
-    /// Address and port; anyone who reaches them can read the state of the cluster
+    /// Address and port to listen on
     #[arg(
         long,
         env = "CRM_WEB_LISTEN",
@@ -85,6 +85,10 @@ pub(crate) struct Web {
         hide_env = true
     )]
     pub(crate) listen: SocketAddr,
+    /// TLS and logins, in the format of Prometheus' exporters
+    #[arg(long = "web.config.file", env = "CRM_WEB_CONFIG_FILE", value_name = "FILE")]
+    #[arg(hide_env = true)]
+    pub(crate) config_file: Option<PathBuf>,
 }
 
 #[derive(Debug, ClapArgs)]
