@@ -227,9 +227,12 @@ days_in_debian_13() {
 }
 
 page() {
-    need chromium-driver chromedriver iproute2 ip python3 python3
+    quick_packages
+    need chromium-driver chromedriver prometheus promtool apache2-utils htpasswd
     cargo build --bins
-    tests/debian/status-page
+    part browser tests/debian/status-page
+    part rules promtool test rules dist/monitoring/alerts.test.yml
+    part prometheus nodes --ignored prometheus::
 }
 
 postgresql() {

@@ -8,6 +8,7 @@ mod manual;
 pub mod namespaces;
 pub mod ordinary_days;
 pub mod postgresql;
+pub mod prometheus;
 pub mod proxy_pair;
 pub mod random;
 pub mod readiness;

@@ -46,6 +46,7 @@ mod planned_moves;
 mod postgresql;
 mod power_supplies;
 mod previews;
+mod prometheus;
 mod proxy_pair;
 mod quorum;
 mod random_operator;
