@@ -270,3 +270,20 @@ fn unfinished_handshakes_are_closed_and_do_not_fail_a_health_check() {
         assert!(!read.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock));
     }
 }
+
+#[test]
+fn a_health_check_does_not_wait_behind_the_checks_of_passwords() {
+    let server = Site::new().serve(&ANN.replace("$04$", "$11$"));
+    let log_in = |_| {
+        let mut stream = TcpStream::connect(server.address).expect("it listens");
+        let request = b"GET / HTTP/1.1\r\nAuthorization: Basic YW5uOng=\r\n\r\n";
+        stream.write_all(request).expect("sent");
+        stream
+    };
+    let queued: Vec<TcpStream> = (0..8).map(log_in).collect();
+    assert_eq!(server.curl("http", "/health", "-u ann:x"), "200");
+
+    let is_unanswered =
+        |stream: &TcpStream| stream.set_nonblocking(true).is_ok() && stream.peek(&mut [0]).is_err();
+    assert!(queued.iter().any(is_unanswered));
+}
