@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 const ASYNCHRONOUS: Agent = Agent::BuiltIn(SyncMode::Off);
 const DROP_REPLICATION: &str = "nft 'table ip fault { chain in { type filter hook input priority 0; tcp sport 3306 drop; }; }'";
+const FIRST_WAITING: &str =
+    "SELECT MIN(id) FROM information_schema.processlist WHERE state LIKE '%semi-sync ACK%'";
 
 impl Pair {
     fn status(&self) -> String {
@@ -151,9 +153,7 @@ fn i8_with_sync_required_a_commit_waits_and_one_that_was_released_ends_the_failo
     }
     pair.wait_status("apply `sync: on`");
 
-    let waiting =
-        "SELECT id FROM information_schema.processlist WHERE state LIKE '%semi-sync ACK%'";
-    let session = pair.ask_node("alpha", waiting).expect("a session");
+    let session = pair.ask_node("alpha", FIRST_WAITING).expect("a session");
     pair.ask_node("alpha", &format!("KILL QUERY {session}")).expect("released");
     pair.lab.wait("beta is no longer in sync", LIMIT, |lab| {
         let service = lab.view().and_then(|mut status| status.services.pop()?.managed);
@@ -164,6 +164,26 @@ fn i8_with_sync_required_a_commit_waits_and_one_that_was_released_ends_the_failo
     pair.wait_standby("beta");
     pair.wait_status("no problems");
     pair.fails_over("power cut", "beta", || pair.crash("alpha"));
+}
+
+#[test]
+#[ignore = "takes a minute: tests/run imports"]
+fn i8_a_cancelled_commit_does_not_release_those_that_were_grouped_with_it() {
+    let grouping = "binlog_commit_wait_count=3\nbinlog_commit_wait_usec=1000000\n";
+    let pair = Pair::serving(Agent::BuiltIn(SyncMode::Required), grouping);
+    pair.wait_status("no problems");
+    pair.lab.node("beta").script(DROP_REPLICATION);
+
+    let client = "mariadb --no-defaults -S /run/lock/mysqld/socket -N shop -e";
+    let script = format!(
+        "for n in 1 2 3; do \
+           timeout 12 {client} \"INSERT INTO orders VALUES (7000$n)\" && echo acknowledged & \
+         done; \
+         until id=$({client} \"{FIRST_WAITING}\") && [ $id != NULL ]; do sleep 0.1; done; \
+         {client} \"KILL QUERY $id\"; wait"
+    );
+    let done = pair.lab.node("alpha").run("timeout", &["30", "sh", "-c", &script]);
+    assert_eq!(done.stdout.lines().count(), 1, "{}", done.stderr);
 }
 
 #[test]

@@ -3,6 +3,9 @@
 //! The server takes the acknowledgement of any replica, and by default gives up waiting after ten
 //! seconds. So the wait counts only while it has no timeout, no second replica can acknowledge, and
 //! no commit has gone ahead without an acknowledgement.
+//!
+//! Each session waits for its own commit (`AFTER_COMMIT`). With `AFTER_SYNC`, one session waits for
+//! a whole group of commits, and a `KILL` of that session would acknowledge them all.
 
 use std::time::Duration;
 
@@ -58,7 +61,7 @@ pub(super) fn statement(server: &Server<'_>, state: &ServerState) -> Option<Stri
         "{restart}SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1, \
          GLOBAL rpl_semi_sync_master_timeout = {TIMEOUT}, \
          GLOBAL rpl_semi_sync_master_wait_no_slave = ON, \
-         GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, \
+         GLOBAL rpl_semi_sync_master_wait_point = AFTER_COMMIT, \
          GLOBAL rpl_semi_sync_master_enabled = ON"
     ))
 }
@@ -96,7 +99,7 @@ pub(super) fn report(call: &Call, state: &ServerState) {
         call.channel.attribute("wrong_replica", warning);
     }
 
-    // `KILL` ends the wait of a whole group of commits.
+    // `KILL QUERY` ends a session's wait, and its client is told of success.
     let expected = UNACKNOWLEDGED.get(call).unwrap_or_else(|| "0".to_owned());
     let is_reliable = !has_other_replica
         && state.0.is_on("rpl_semi_sync_master_wait_no_slave")

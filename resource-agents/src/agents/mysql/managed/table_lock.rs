@@ -19,7 +19,7 @@ const WAITING_COMMITS: &str = "SHOW GLOBAL STATUS WHERE Variable_name RLIKE \
 pub(super) struct TableLock<'a> {
     primary: &'a Remote<'a>,
     session: Option<Session>,
-    /// The end of the last commit, if all later ones wait for a replica.
+    /// The end of the last commit, if commits wait for a replica.
     standstill: Option<String>,
 }
 
@@ -29,7 +29,7 @@ impl<'a> TableLock<'a> {
         tables: &[SpecialTable],
     ) -> Result<TableLock<'a>, Failure> {
         // With `sync: required`, a lock would wait for commits that wait for this copy. As long as
-        // they wait, all snapshots are the same anyway.
+        // no further commit arrives, all snapshots are the same anyway.
         let standstill = if tables.is_empty() { None } else { standstill(primary)? };
         let locked =
             Vec::from_iter(tables.iter().filter(|it| standstill.is_none() || !it.has_snapshot));
