@@ -8,7 +8,7 @@ use crate::alert::{Alert, State, kind_of};
 use crm_api::{ClusterProblem, Gravity, ProblemKind, Snapshot};
 use crm_collections::SortedMap;
 use crm_config::AlertKind;
-use crm_core::data::status::Warning;
+use crm_core::data::status::{Status, Warning};
 use crm_core::types::digest::digest;
 use crm_core::types::id::GroupId;
 use serde_json::Value;
@@ -17,6 +17,7 @@ use serde_json::Value;
 pub(crate) const QUORUM: &str = "quorum";
 pub(crate) const ALONE: &str = "alone";
 const DOWN: &str = "down/";
+const NOT_READY: &str = "not-ready/";
 
 /// The stages through which a node goes from its failure to its return.
 const NODE_ABSENT: [&str; 7] = [
@@ -56,6 +57,14 @@ pub(crate) fn group_of(condition: &str) -> Option<GroupId> {
     condition.strip_prefix(DOWN).map(GroupId::new)
 }
 
+/// A group that has moved is not checked for readiness on its new node, although nothing was
+/// repaired there.
+pub(crate) fn moved_to_unready_node(name: &str, alert: &Alert, status: &Status) -> Option<String> {
+    let group = status.groups.iter().find(|group| Some(&group.id) == alert.group.as_ref())?;
+    let node = group.owner.as_ref().filter(|owner| Some(*owner) == alert.node.as_ref())?;
+    name.starts_with(NOT_READY).then(|| format!("{} has moved to {node}", group.id))
+}
+
 /// The alert for each present condition. Of several problems with one condition, the first counts.
 /// The caller completes each text, and appends the next step.
 pub(crate) fn present(
@@ -71,6 +80,7 @@ pub(crate) fn present(
             let about =
                 group.filter(|_| problem.groups.len() > 1).map(|group| format!("{group}: "));
             let text = about.unwrap_or_default() + &line(problem);
+            let own_next = group.and_then(|group| problem.next_by_group.get(group));
             all.entry(key.clone()).or_insert_with(|| Alert {
                 state: State::Firing(problem.gravity),
                 group: group.cloned(),
@@ -78,7 +88,7 @@ pub(crate) fn present(
                 node: problem.node.clone().or_else(|| of_group?.owner.clone()),
                 code: Some(code.to_owned()),
                 cause: if problem.why.is_empty() { &problem.what } else { &problem.why }.clone(),
-                next: problem.next.clone(),
+                next: own_next.unwrap_or(&problem.next).clone(),
                 ..Alert::notice(kind, key, text, snapshot.now)
             });
         };

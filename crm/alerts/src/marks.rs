@@ -4,9 +4,11 @@
 //! - `NODE NUMBER`: the notice for that entry of the history;
 //! - `CONDITION began` and `CONDITION ended`;
 //! - `is KEY KIND GRAVITY GROUP NODE MILLISECONDS`, beside `began`: what the resolution must repeat.
-//!   Beside `ended` it names the alert that was resolved; without it, all of the condition's were.
+//!   Beside `ended` it names the alert that was resolved; without it, all of the condition's were;
+//! - `next CONDITION DIGEST`: the next step that the alert names. Without `began`, the note is
+//!   that of an open alert which was sent again.
 //!
-//! Earlier releases write and read the first two forms, and pass over the third.
+//! Earlier releases pass over the forms that they do not know.
 
 use crate::alert::{Alert, State, kind_of};
 use crate::conditions::QUORUM;
@@ -21,6 +23,8 @@ use std::time::Duration;
 
 /// The most keys of notices that are kept. The oldest are dropped.
 const NOTICES_MAX: usize = 2000;
+/// The most next steps that are kept of one alert.
+const STEPS_MAX: usize = 32;
 const NONE: &str = "*";
 /// The key with which `crm alerts test` asks all nodes for a test alert.
 pub(crate) const TEST: &str = "test";
@@ -59,9 +63,33 @@ pub(crate) struct Open {
     pub(crate) alert: Alert,
     pub(crate) number: u64,
     pub(crate) by: Option<NodeId>,
+    /// The digests of the next steps that were sent, by the numbers of their notes.
+    steps: SortedMap<u64, String>,
 }
 
 impl Open {
+    /// Whether the recipients have another next step. An earlier release has not noted any.
+    pub(crate) fn is_outdated_by(&self, next: &str) -> bool {
+        !next.is_empty() && self.steps.values().next_back().is_none_or(|last| *last != digest(next))
+    }
+
+    pub(crate) fn has_named(&self, next: &str) -> bool {
+        let next = digest(next);
+        self.steps.values().any(|sent| *sent == next)
+    }
+
+    fn note_step(&mut self, number: u64, digest: &str, message: &str) {
+        if self.steps.keys().all(|known| *known <= number) {
+            message.clone_into(&mut self.alert.text);
+        }
+        self.steps.insert(number, digest.to_owned());
+        if let Some(oldest) = self.steps.keys().next().copied()
+            && self.steps.len() > STEPS_MAX
+        {
+            self.steps.remove(&oldest);
+        }
+    }
+
     /// The alert's text without its next step.
     pub(crate) fn headline(&self) -> &str {
         self.alert.text.split(NEXT).next().unwrap_or_default()
@@ -75,12 +103,16 @@ pub(crate) enum Mark<'a> {
     Began(&'a str),
     Ended(&'a str),
     Description(&'a str),
+    Next { condition: &'a str, digest: &'a str },
 }
 
 impl Mark<'_> {
     pub(crate) fn parse(text: &str) -> Mark<'_> {
         match (text.split_once(' '), text.rsplit_once(' ')) {
             (Some(("is", fields)), _) => Mark::Description(fields),
+            (Some(("next", fields)), Some((_, digest))) if fields != digest => {
+                Mark::Next { condition: fields.split(' ').next().unwrap_or_default(), digest }
+            }
             (_, Some((condition, "began"))) => Mark::Began(condition),
             (_, Some((condition, "ended"))) => Mark::Ended(condition),
             _ => Mark::Notice(text),
@@ -95,6 +127,7 @@ impl fmt::Display for Mark<'_> {
             Mark::Began(condition) => write!(out, "{condition} began"),
             Mark::Ended(condition) => write!(out, "{condition} ended"),
             Mark::Description(fields) => write!(out, "is {fields}"),
+            Mark::Next { condition, digest } => write!(out, "next {condition} {digest}"),
         }
     }
 }
@@ -105,6 +138,14 @@ pub(crate) fn began(condition: &str) -> String {
 
 pub(crate) fn ended(condition: &str) -> String {
     Mark::Ended(condition).to_string()
+}
+
+pub(crate) fn next(condition: &str, next: &str) -> String {
+    Mark::Next { condition, digest: &digest(next) }.to_string()
+}
+
+fn digest(next: &str) -> String {
+    format!("{:08x}", crm_core::types::digest::digest(next.as_bytes()).0 as u32)
 }
 
 pub(crate) fn description(alert: &Alert) -> String {
@@ -147,16 +188,23 @@ impl Marks {
                         described.clone().unwrap_or_else(|| of_earlier_release(name, &blank));
                     let known = &mut self.conditions.entry(name.to_owned()).or_default().began;
                     if known.get(&labels(&alert)).is_none_or(|known| known.number < entry.number) {
-                        known.insert(
-                            labels(&alert),
-                            Open { alert, number: entry.number, by: entry.on.clone() },
-                        );
+                        let (number, by, steps) =
+                            (entry.number, entry.on.clone(), SortedMap::new());
+                        known.insert(labels(&alert), Open { alert, number, by, steps });
                     }
                 }
                 Mark::Ended(name) => {
                     let known = self.conditions.entry(name.to_owned()).or_default();
                     let ended = known.ended.entry(described.as_ref().map(labels)).or_default();
                     *ended = entry.number.max(*ended);
+                }
+                Mark::Next { condition, digest } => {
+                    let known = self.conditions.get_mut(condition).into_iter();
+                    for open in known.flat_map(|known| known.began.values_mut()) {
+                        if open.number <= entry.number {
+                            open.note_step(entry.number, digest, message);
+                        }
+                    }
                 }
                 Mark::Notice(TEST) => self.test_requested = self.test_requested.max(entry.number),
                 Mark::Notice(key) => self.mark_notice(key),
@@ -223,6 +271,8 @@ mod tests {
             ("down/web began", Mark::Began("down/web")),
             ("down/web ended", Mark::Ended("down/web")),
             ("is down/web down down web * 0", Mark::Description("down/web down down web * 0")),
+            ("next down/web 0a1b2c3d", Mark::Next { condition: "down/web", digest: "0a1b2c3d" }),
+            ("next 17", Mark::Notice("next 17")),
         ] {
             assert_eq!((Mark::parse(text), mark.to_string().as_str()), (mark, text));
         }

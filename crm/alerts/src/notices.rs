@@ -124,8 +124,7 @@ impl Notices {
     }
 
     fn ended_by(&self, entry: &StampedEvent) -> Option<&Interruption> {
-        let last = self.outages.of(entry.event.group.as_ref()?).last();
-        last.filter(|past| past.ended_number == Some(entry.number))
+        self.outages.ended_by(entry).find(|_| entry.event.group.is_some())
     }
 }
 

@@ -109,6 +109,7 @@ impl Annotations {
             self.note_order(key, by, at);
         }
         self.note_run(event, on, at);
+        self.note_recovery(entry, outages);
         self.note_delivery(&event.data, on, entry.number);
         match (event.code(), &event.group) {
             (EventCode::ReloadRefused, _) => {
@@ -155,13 +156,6 @@ impl Annotations {
                 Some(group),
             ) => {
                 self.progress.retain(|id, remark| id != group || remark.node != *on);
-                let last = outages.of(group).last();
-                if let Some(past) =
-                    last.filter(|past| past.fault && past.ended_number == Some(entry.number))
-                {
-                    let past = Interruption { evidence: Vec::new(), ..past.clone() };
-                    self.recovered.insert(group.clone(), past);
-                }
             }
             _ => {}
         }
@@ -171,6 +165,13 @@ impl Annotations {
     #[must_use]
     pub fn order(&self, verb: &str, object: &str) -> Option<&Order> {
         self.orders.get(&format!("{verb} {object}"))
+    }
+
+    fn note_recovery(&mut self, entry: &StampedEvent, outages: &OutageLog) {
+        for past in outages.ended_by(entry).filter(|past| past.fault) {
+            let past = Interruption { evidence: Vec::new(), ..past.clone() };
+            self.recovered.insert(past.group.clone(), past);
+        }
     }
 
     fn note_delivery(&mut self, data: &EventData, on: &NodeId, number: u64) {
@@ -256,6 +257,7 @@ fn order_of<'a>(data: &'a EventData, on: &NodeId) -> Option<(String, &'a str)> {
 mod tests {
     use super::*;
     use crate::test_events::*;
+    use crm_core::types::time::Span;
 
     /// One event a second, all on alpha.
     fn after(events: &[EventData]) -> Annotations {
@@ -295,6 +297,16 @@ mod tests {
         let past = &recovered[&"web".into()];
         assert!(past.failure.is_some() && past.restart.is_some(), "{past:?}");
         assert_eq!(after(&[running(), stopping(), running()]).recovered.len(), 0);
+    }
+
+    #[test]
+    fn a_freeze_replaces_the_note_about_an_earlier_outage() {
+        let (group, lasted) = (GroupId::new("web"), Span::ZERO);
+        let (resource, reason) = ("disk".into(), String::new());
+        let frozen = EventData::GroupFrozen { group: group.clone(), resource, reason, lasted };
+        let thawed = EventData::GroupThawed { group: group.clone(), lasted };
+        let recovered = after(&[running(), restarting(), running(), frozen, thawed]).recovered;
+        assert_eq!(recovered[&group].began.as_secs(), 4);
     }
 
     #[test]

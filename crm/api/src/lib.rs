@@ -23,6 +23,7 @@ mod power_state;
 mod problems;
 pub mod replication;
 mod sanitize;
+mod served;
 pub mod server_settings;
 mod snapshot;
 mod standby_evidence;
@@ -45,12 +46,13 @@ pub use message::{
     Problem, Refusal, Reply, ReplyLine, Request, RequestLine, RevisionsReport, Right, StampedEvent,
     decode, encode,
 };
-pub use outages::{Interruption, OutageLog, Totals};
+pub use outages::{Interruption, OutageLog, Pace, RecordedState, Totals};
 pub use problems::{
     ClusterProblem, DownSince, Gravity, ProblemInput, ProblemKind, degradations, is_copy_cut_off,
-    is_left_broken, is_safe_target, is_served, is_successor, is_wanted_on, lost_quorum, problems,
-    progress, resync_text, resyncs, steps_to_allow,
+    is_safe_target, is_successor, is_wanted_on, lost_quorum, problems, progress, resync_text,
+    resyncs, steps_to_allow,
 };
+pub use served::{impairment, is_left_broken, is_served, outage_cause, runs};
 pub use snapshot::Snapshot;
 pub use standby_evidence::{LastRun, standby_evidence};
 pub use timestamps::{moment, rfc3339};

@@ -1,6 +1,6 @@
 //! The state of a group, as `crm status` shows it and as commands wait for it.
 
-use crm_api::{is_left_broken, is_served};
+use crm_api::{is_left_broken, runs};
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::{GroupStatus, NodeState, Reason, Status};
 use crm_core::types::id::GroupId;
@@ -26,7 +26,7 @@ impl GroupState {
         let awaits_repair = matches!(group.reasons.0[..], [Reason::AwaitsExternalFault { .. }, ..]);
         match group.phase {
             _ if is_silent => GroupState::Unknown,
-            GroupPhase::Running if is_served(group, status) => match group.ending {
+            GroupPhase::Running if runs(group, status) => match group.ending {
                 true => GroupState::Ending,
                 false => GroupState::Running,
             },

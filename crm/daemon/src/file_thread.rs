@@ -112,14 +112,14 @@ impl FileThread {
                     config_watch,
                     texts: RevisionTexts::new(&state),
                     state,
-                    history: HistoryWriter::open(me, history.clone(), masking.clone()),
+                    history: HistoryWriter::open(me.clone(), history.clone(), masking.clone()),
                     masking,
                     to_nodes: to_loop.narrow(),
                     to_loop,
                 };
                 // Start renewing only now, after the writer has read the previous daemon's last
                 // sign of life.
-                if let Err(error) = keep_renewing(history) {
+                if let Err(error) = keep_renewing(history, &me) {
                     thread.warn_if_unwritten(Err(format!("no sign of life is kept: {error}")));
                 }
                 thread.work(&receiver);

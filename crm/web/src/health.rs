@@ -4,7 +4,7 @@
 //! clients to the right one. With `?anywhere` any node will do. `/health/SERVICE/ROLE` asks whether this node has that role.
 
 use crate::http::Response;
-use crm_api::{Gravity, Snapshot, is_served};
+use crm_api::{Gravity, Snapshot, is_served, runs};
 use crm_core::data::replication::{PRIMARY, STANDBY};
 use crm_core::data::status::Status;
 
@@ -28,11 +28,16 @@ pub(crate) fn answer(rest: &str, query: &str, snapshot: &Snapshot) -> Response {
         return Response::text(404, "there is no such group\n");
     };
     let owner = group.owner.as_ref();
-    let runs = is_served(group, status);
+    let is_served = is_served(group, status);
     let here = owner.is_some() && owner == status.node.as_ref();
     let place = owner.map_or("nowhere".to_owned(), |node| format!("on {node}"));
-    let code = if runs && (here || query == "anywhere") { 200 } else { 503 };
-    Response::text(code, format!("{name} {} {place}\n", if runs { "runs" } else { "does not run" }))
+    let code = if is_served && (here || query == "anywhere") { 200 } else { 503 };
+    let state = match (is_served, runs(group, status)) {
+        (true, _) => "runs",
+        (false, true) => "is not served",
+        (false, false) => "does not run",
+    };
+    Response::text(code, format!("{name} {state} {place}\n"))
 }
 
 /// A node has a role exactly while a group that follows that role may run there.

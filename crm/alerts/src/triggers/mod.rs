@@ -4,6 +4,9 @@
 //! Pure: it sends nothing. All times are microseconds of the history's clock, which no wall clock
 //! can step back.
 
+mod next_steps;
+mod planned_moves;
+
 use crate::alert::{Alert, State};
 use crate::conditions::{self, ALONE, QUORUM};
 use crate::duty::Duty;
@@ -11,15 +14,16 @@ use crate::maintenance::Silences;
 use crate::marks::{self, Marks, NEXT, Open};
 use crate::notices::{Notice, Notices, length};
 use crm_api::formatting::{lasting, names};
-use crm_api::{Gravity, Interruption, Snapshot, StampedEvent, is_served};
+use crm_api::{Gravity, Interruption, Snapshot, StampedEvent, is_served, runs};
 use crm_collections::SortedMap;
 use crm_config::AlertKind;
 use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
+use next_steps::NextSteps;
 use std::time::Duration;
 
 const SECOND: u64 = 1_000_000;
-/// A shorter outage, such as a planned move, raises no `down` alert.
+/// A shorter outage raises no `down` alert.
 const OUTAGE_MIN: Duration = Duration::from_millis(1500);
 /// The same after a fault. Clients feel a fault such as a lost carrier up to a second longer.
 const FAULT_MIN: Duration = Duration::from_secs(1);
@@ -64,6 +68,7 @@ pub(crate) struct Watch {
     pub(crate) marks: Marks,
     notices: Notices,
     silences: Silences,
+    next_steps: NextSteps,
     /// Since when each condition has been present without an alert, or absent without a resolution.
     changed: SortedMap<String, u64>,
     duty: Duty,
@@ -83,6 +88,7 @@ impl Watch {
             marks: Marks::default(),
             notices: Notices::new(),
             silences: Silences::default(),
+            next_steps: NextSteps::default(),
             changed: SortedMap::new(),
             duty: Duty::default(),
             calm_since: 0,
@@ -106,6 +112,7 @@ impl Watch {
     pub(crate) fn is_waiting(&self) -> bool {
         let is_young = |since: u64| self.now.saturating_sub(since) < 2 * MINORITY_HOLD;
         self.changed.values().any(|since| is_young(*since))
+            || self.next_steps.since().any(is_young)
             || self.notices.pending.iter().any(|notice| is_young(notice.number))
             || self.now.saturating_sub(self.calm_since) < HANDOVER
     }
@@ -138,7 +145,7 @@ impl Watch {
         if duty != self.duty {
             (self.duty, self.calm_since) = (duty, now);
         }
-        for group in snapshot.status.groups.iter().filter(|it| is_served(it, &snapshot.status)) {
+        for group in snapshot.status.groups.iter().filter(|it| runs(it, &snapshot.status)) {
             group
                 .owner
                 .iter()
@@ -150,10 +157,15 @@ impl Watch {
         let mut steps = Vec::from_iter(self.silenced(&snapshot.status));
         let present = self.present(snapshot);
         self.note_changes(&present, &snapshot.status);
+        self.next_steps.update(&present, &self.marks, now);
         if now.saturating_sub(self.calm_since) < HANDOVER {
             return steps;
         }
         steps.extend(self.openings(&present));
+        let is_own = |name: &str, open: &Open| {
+            self.resolves(name, open) && !self.silences.cover(open.alert.group.as_ref(), now)
+        };
+        steps.extend(self.next_steps.repetitions(&present, &self.marks, is_own, now));
         steps.extend(self.resolutions(snapshot));
         // Notices depend on the marks of `down` alerts, so they wait for the next check.
         if steps.is_empty() && self.duty.is_sender() && !self.duty.earlier_release_sends {
@@ -200,9 +212,17 @@ impl Watch {
     fn unmarked(&self, group: &GroupId) -> impl Iterator<Item = &Interruption> {
         let after = self.marks.ended(&conditions::down(group)).max(self.horizon());
         self.notices.outages.of(group).filter(move |past| {
-            past.ended_number.is_some_and(|end| end > after && deserves_alert(past, end))
+            past.ended_number.is_some_and(|end| end > after && self.deserves_alert(past, end))
                 && !past.stopped
         })
+    }
+
+    fn deserves_alert(&self, outage: &Interruption, until: u64) -> bool {
+        let limit = match outage.fault {
+            true => FAULT_MIN,
+            false => OUTAGE_MIN + planned_moves::allowance(outage, &self.notices.outages),
+        };
+        outage.age(until) >= limit
     }
 
     /// The conditions of the problem list, and outages that were over before it showed them.
@@ -248,11 +268,11 @@ impl Watch {
             }
         }
 
-        for alert in present.values_mut().filter(|alert| !alert.next.is_empty()) {
-            alert.text.extend([NEXT, alert.next.as_str()]);
-        }
         if let Some(quorum) = present.get_mut(QUORUM).filter(|_| !down.is_empty()) {
             quorum.text += &format!(". Not known to be served: {}", names(&down, 8));
+        }
+        for alert in present.values_mut().filter(|alert| !alert.next.is_empty()) {
+            alert.text.extend([NEXT, alert.next.as_str()]);
         }
         present
     }
@@ -317,11 +337,12 @@ impl Watch {
         let hold = match conditions::group_of(name) {
             _ if name == QUORUM => QUORUM_HOLD,
             _ if duty.minority => MINORITY_HOLD,
-            Some(group) => {
-                let is_long = self.going_on(&group).is_some_and(|it| deserves_alert(it, self.now));
-                let is_long = is_long || self.unreported(&group).next().is_some();
-                if is_long { 0 } else { OUTAGE_MIN.as_micros() as u64 }
-            }
+            Some(group) => match self.going_on(&group) {
+                _ if self.unreported(&group).next().is_some() => 0,
+                Some(outage) if self.deserves_alert(outage, self.now) => 0,
+                Some(outage) if planned_moves::is_planned(outage) => return false,
+                _ => OUTAGE_MIN.as_micros() as u64,
+            },
             None => RISK_HOLD + NEXT_NODE_HOLD * rank as u64,
         };
         takes_part && self.has_lasted(&change, hold)
@@ -348,7 +369,10 @@ impl Watch {
             if names.len() > 1 {
                 alert.key = format!("{}+{}@{}", alert.key, names.len() - 1, self.now / SECOND);
             }
-            let began = names.iter().map(|name| marks::began(name));
+            let began = names.iter().flat_map(|name| {
+                let next = present.get(name).map_or("", |alert| &alert.next);
+                [marks::began(name), marks::next(name, next)]
+            });
             let marks = std::iter::once(marks::description(&alert)).chain(began).collect();
             Step::sending(alert, marks)
         };
@@ -393,7 +417,10 @@ impl Watch {
             text: match name {
                 QUORUM => "there is a quorum again".to_owned(),
                 ALONE => "every group that runs has another node to go to again".to_owned(),
-                _ => format!("this is over after {}: {headline}", lasting(lasted)),
+                _ => match conditions::moved_to_unready_node(name, first, &snapshot.status) {
+                    Some(change) => format!("{change}, so this is no longer checked: {headline}"),
+                    None => format!("no longer true after {}: {headline}", lasting(lasted)),
+                },
             },
             groups: Vec::from_iter(first.group.clone()),
             // Never in the future, or Alertmanager would keep the alert until then.
@@ -486,10 +513,6 @@ impl Watch {
 
 /// The most left-out notices that wait for their mark.
 const SKIPPED_MAX: usize = 200;
-
-fn deserves_alert(outage: &Interruption, until: u64) -> bool {
-    outage.age(until) >= if outage.fault { FAULT_MIN } else { OUTAGE_MIN }
-}
 
 /// Merges many alerts of one kind into one. Each result comes with the keys that it covers.
 fn together(alerts: Vec<Alert>) -> Vec<(Alert, Vec<String>)> {

@@ -3,8 +3,8 @@
 use super::*;
 use crm_api::{Annotations, DeviceCheck, DownSince};
 use crm_core::data::packet::GroupPhase;
-use crm_core::data::status::event::EventData;
-use crm_core::data::status::{GroupStatus, NodeState, NodeStatus};
+use crm_core::data::status::event::{EventData, GrantChange, MoveMotive};
+use crm_core::data::status::{FencingResult, GroupStatus, NodeState, NodeStatus};
 use crm_core::types::time::Span;
 
 const NODES: [&str; 3] = ["alpha", "beta", "gamma"];
@@ -154,6 +154,61 @@ fn a_short_move_is_a_notice_and_an_outage_that_no_check_saw_is_still_reported() 
     cluster.runs(0, "gamma");
     assert_eq!(cluster.pass(30), ["alpha down down/web", "alpha repaired down/web", "alpha moved"]);
     assert_eq!(cluster.sent[2].1.lasted.map(|lasted| lasted.as_secs()), Some(3));
+}
+
+#[test]
+fn a_planned_move_pages_only_if_it_exceeds_its_prediction_or_fails() {
+    let begin = |cluster: &mut Cluster, on: &str| {
+        let change = GrantChange::Assigned { to: "beta".into() };
+        let (motive, reason) = (MoveMotive::OperatorMove, String::new());
+        cluster.log("alpha", EventData::Decided { group: "db".into(), change, motive, reason });
+        cluster.log(on, EventData::GroupStopping { group: "db".into() });
+        cluster.snapshot.status.groups[0].phase = GroupPhase::Stopping;
+    };
+    let mut cluster = Cluster::with(&["db"]);
+    for (from, to) in [("gamma", "beta"), ("beta", "gamma")] {
+        begin(&mut cluster, from);
+        assert_eq!(cluster.pass(8), [""; 0]);
+        cluster.log(from, EventData::GroupStopped { group: "db".into(), lasted: Span::secs(8) });
+        cluster.runs(0, to);
+        assert_eq!(cluster.pass(5), ["alpha moved"]);
+    }
+
+    begin(&mut cluster, "gamma");
+    assert_eq!(cluster.pass(13), [""; 0]);
+    assert_eq!(cluster.pass(2), ["alpha down down/db"]);
+    cluster.runs(0, "beta");
+    cluster.pass(10);
+
+    begin(&mut cluster, "beta");
+    let (group, resource, reason) = ("db".into(), "app".into(), String::new());
+    cluster.log("gamma", EventData::StartFailed { group, resource, reason });
+    assert_eq!(cluster.pass(2)[0], "alpha down down/db");
+}
+
+#[test]
+fn an_alert_is_sent_again_once_only_an_operator_can_end_the_outage() {
+    let mut cluster = Cluster::with(&["web"]);
+    cluster.snapshot.status.nodes[2].state = NodeState::Lost;
+    assert_eq!(cluster.pass(60), ["alpha down down/web", "alpha risk node/gamma"]);
+
+    let failed = FencingResult::Failed { reason: "no answer".to_owned() };
+    cluster.snapshot.status.nodes[2].fencing_result = Some(failed);
+    assert_eq!(cluster.pass(4), ["alpha down down/web"]);
+    let (first, again) = (&cluster.sent[0].1, &cluster.sent[2].1);
+    assert!(again.text.contains("`crm confirm-dead gamma`"), "{}", again.text);
+    assert_eq!((&first.node, &first.group, first.state), (&again.node, &again.group, again.state));
+
+    // Alertmanager gets the new text at each repetition, from whichever service.
+    let text = again.text.clone();
+    cluster.restart_services();
+    cluster.snapshot.status.coordinator = Some("beta".into());
+    assert!(!cluster.pass(100).iter().any(|line| line.ends_with("down/web")));
+    assert!(cluster.watches[1].own_open_alerts().iter().any(|alert| alert.text == text));
+
+    cluster.runs(0, "beta");
+    let resolved = cluster.pass(10);
+    assert_eq!(resolved.iter().filter(|line| line.ends_with("down/web")).count(), 1);
 }
 
 #[test]

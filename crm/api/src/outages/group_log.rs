@@ -1,6 +1,6 @@
 //! Follows one group through the events, and decides when an outage begins and ends.
 
-use super::{Interruption, Totals};
+use super::{Interruption, Pace, RecordedState, Totals};
 use crate::availability::{Downtime, Stretch};
 use crm_collections::SortedSet;
 use crm_core::data::status::event::{
@@ -71,12 +71,14 @@ pub(super) struct GroupLog {
     /// An external fault has begun the open interruption, and nothing else has happened since.
     #[serde(rename = "only_hindered")]
     only_external_fault: bool,
-    /// Frozen I/O has begun the open interruption, and nothing has been stopped since.
-    only_frozen: bool,
+    /// The open interruption began while the group ran, and nothing has been stopped since.
+    #[serde(rename = "only_frozen")]
+    only_impaired: bool,
     /// When a fencing device was last asked to power its node off.
     fencing: Option<Moment>,
     /// When the daemon of its node was last asked to leave.
     leaving: Option<Moment>,
+    pace: Pace,
     pub(super) totals: Totals,
     pub(super) downtime: Downtime,
     /// The highest number of an entry that concerned it.
@@ -87,6 +89,14 @@ impl GroupLog {
     pub(super) fn is_late(&mut self, at: Moment) -> bool {
         self.newest = self.newest.max(at.number);
         at.number < self.newest
+    }
+
+    pub(super) fn state(&self) -> Option<RecordedState> {
+        self.on.as_ref().map(|_| match self.open {
+            None => RecordedState::Served,
+            Some(_) if self.only_impaired => RecordedState::Impaired,
+            Some(_) => RecordedState::Interrupted,
+        })
     }
 
     /// An event about a node affects the groups that it served. Returns whether it concerns this
@@ -120,7 +130,13 @@ impl GroupLog {
                 }
                 self.only_silent |= self.open.is_none();
                 self.silent_to.insert(on.clone());
-                self.begin(group, began, format!("node {node}, which ran it, fell silent"), true);
+                let cause = format!("node {node}, which ran it, fell silent");
+                let open = self.begin(group, began, cause.clone(), true);
+                // A paused machine stops the group when it resumes, by a clock that is behind.
+                let owns = matches!(event.data, EventData::PeerLost { owns_groups: true, .. });
+                if owns && !open.fault && !open.stopped {
+                    (open.fault, open.by_operator, open.cause) = (true, false, cause);
+                }
             }
             EventCode::PeerJoined | EventCode::PeerBack if about_its_node => {
                 // After a restart of its daemon, what that daemon finds decides.
@@ -226,6 +242,7 @@ impl GroupLog {
     fn start(&mut self, group: &GroupId, on: &NodeId, at: Moment) {
         let serves = self.on.as_ref() == Some(on);
         self.confirm(at);
+        self.only_impaired = false;
         if self.open.as_ref().is_some_and(|open| open.stopped) {
             self.wanted_again.get_or_insert(at.number);
         }
@@ -280,7 +297,19 @@ impl GroupLog {
         {
             self.forget_old_silence(at);
         }
+        self.note_pace(event);
         match &event.data {
+            EventData::GroupUnserved { reason, .. } if self.open.is_none() => {
+                // Another interruption may have ended since the status first showed this one.
+                let ended = self.past.back().and_then(|past| past.ended_number).unwrap_or(0);
+                let at_most = Span::micros(at.number.saturating_sub(ended));
+                let began = at.before(event.lasted.map(|lasted| lasted.min(at_most)));
+                self.begin(group, began, reason.clone(), true);
+                self.only_impaired = true;
+            }
+            EventData::GroupServed { node, .. } if self.only_impaired => {
+                self.end_impairment(node, at, keep);
+            }
             EventData::Decided { change, motive, reason, .. } => {
                 self.decision = Some((at, *motive, reason.clone()));
                 // The reason for a stop is already given as the cause.
@@ -327,13 +356,15 @@ impl GroupLog {
             EventCode::GroupFrozen if serves => {
                 // The node is alive, even if other nodes have lost contact with it.
                 self.forget_silence();
-                self.only_frozen = self.open.is_none();
+                self.only_impaired |= self.open.is_none();
                 self.begin(group, at.before(event.lasted), event.text.clone(), true);
             }
-            EventCode::GroupThawed if serves && self.only_frozen => self.end(on, at, keep),
+            EventCode::GroupThawed if serves && self.only_impaired => {
+                self.end_impairment(on, at, keep);
+            }
             EventCode::TakenAway | EventCode::CannotRunNow if serves => {
                 self.external_fault = Some(event.text.clone());
-                self.only_frozen = false;
+                self.only_impaired = false;
                 if let (EventData::CannotRunNow { resource, reason, .. }, None) =
                     (&event.data, &self.open)
                 {
@@ -355,7 +386,7 @@ impl GroupLog {
                 if serves {
                     self.confirm(at);
                 }
-                (self.only_external_fault, self.only_frozen) = (false, false);
+                (self.only_external_fault, self.only_impaired) = (false, false);
                 // A planned move becomes a fault when a step of it fails.
                 if let EventData::StartFailed { reason, .. } | EventData::StopFailed { reason, .. } =
                     &event.data
@@ -386,6 +417,7 @@ impl GroupLog {
             }
             EventCode::GroupStopping if serves => {
                 let decision = self.decision.take().filter(|(then, ..)| is_recent(*then));
+                let predicted = decision.is_some().then(|| self.pace.predicted());
                 let stopped = matches!(decision, Some((_, MoveMotive::OperatorStop, _)));
                 let (cause, by_operator) = match decision {
                     None => (format!("it was stopped on {on}"), false),
@@ -404,10 +436,11 @@ impl GroupLog {
                 };
                 // The group has run on that node until now.
                 self.forget_silence();
-                (self.only_external_fault, self.only_frozen) = (false, false);
+                (self.only_external_fault, self.only_impaired) = (false, false);
                 if self.open.is_none() {
                     let open = self.begin(group, at, cause, false);
                     (open.by_operator, open.stopped) = (by_operator, stopped);
+                    open.predicted = predicted;
                 }
             }
             EventCode::GroupStarting => self.start(group, on, at),
@@ -419,6 +452,23 @@ impl GroupLog {
             }
             _ => {}
         }
+    }
+
+    /// A group's first stop has no prediction, so it counts with the time that it takes.
+    fn note_pace(&mut self, event: &Event) {
+        let was_unmeasured = self.pace.stop.is_none();
+        self.pace.tell(event);
+        if let Some(predicted) = self.open.as_mut().and_then(|open| open.predicted.as_mut())
+            && was_unmeasured
+            && self.pace.stop.is_some()
+        {
+            *predicted = self.pace.predicted();
+        }
+    }
+
+    fn end_impairment(&mut self, on: &NodeId, at: Moment, keep: usize) {
+        self.open.iter_mut().for_each(|open| open.kept_running = true);
+        self.end(on, at, keep);
     }
 
     /// Returns the open interruption, which is begun if there is none.
@@ -459,7 +509,7 @@ impl GroupLog {
 
     /// Ends the open interruption. `to` serves the group from now on.
     fn close(&mut self, to: Option<&NodeId>, at: Moment, keep: usize) {
-        (self.only_external_fault, self.only_frozen) = (false, false);
+        (self.only_external_fault, self.only_impaired) = (false, false);
         let Some(mut open) = self.open.take() else { return };
         self.downtime.add(self.stretch(&open, at.number));
         self.wanted_again = None;
@@ -469,8 +519,9 @@ impl GroupLog {
         (open.to, open.ended) = (to.cloned(), Some(open.began + length));
         open.ended_number = Some(at.number);
         self.totals.down += length;
-        self.totals.moves +=
-            u64::from(open.from.as_ref().zip(to).is_some_and(|(from, to)| from != to));
+        let has_moved = open.from.as_ref().zip(to).is_some_and(|(from, to)| from != to);
+        self.totals.moves += u64::from(has_moved);
+        self.totals.takeovers += u64::from(has_moved && open.fault);
         self.past.push_back(open);
         while self.past.len() > keep {
             self.past.pop_front();

@@ -35,6 +35,12 @@ pub struct Interruption {
     /// An operator had stopped the group, so this is no outage.
     #[serde(default)]
     pub stopped: bool,
+    /// It ended without a restart, when whatever hindered the clients had passed.
+    #[serde(default)]
+    pub kept_running: bool,
+    /// For a planned move: the time that its stop and its start took before.
+    #[serde(default)]
+    pub predicted: Option<Duration>,
     /// For this long after `began` the group's node was silent, and may still have served it.
     #[serde(default)]
     pub unsure: Duration,

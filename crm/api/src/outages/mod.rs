@@ -5,8 +5,10 @@
 
 mod group_log;
 mod interruption;
+mod pace;
 
 pub use interruption::Interruption;
+pub use pace::Pace;
 
 use crate::StampedEvent;
 use crate::availability::Availability;
@@ -21,8 +23,21 @@ use std::time::Duration;
 pub struct Totals {
     /// Moves to another node.
     pub moves: u64,
+    /// Those of the moves that followed a fault.
+    #[serde(default)]
+    pub takeovers: u64,
     /// The total length of the finished interruptions.
     pub down: Duration,
+}
+
+/// What the history says about a group now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordedState {
+    Served,
+    /// It is not served, although no stop is recorded. So no start may follow either.
+    Impaired,
+    /// It is not served until its next start, or until its silent node returns.
+    Interrupted,
 }
 
 /// Reads events in the order of their numbers.
@@ -76,9 +91,25 @@ impl OutageLog {
         self.groups.iter().filter_map(open).collect()
     }
 
+    /// Of each group that has ever run.
+    #[must_use]
+    pub fn states(&self) -> SortedMap<GroupId, RecordedState> {
+        self.groups.iter().filter_map(|(id, log)| Some((id.clone(), log.state()?))).collect()
+    }
+
     /// The outages of a group, oldest first. The last outage may not have ended yet.
     pub fn of(&self, group: &GroupId) -> impl Iterator<Item = &Interruption> {
         self.groups.get(group).into_iter().flat_map(|log| log.past.iter().chain(&log.open))
+    }
+
+    /// The outages that this entry has just ended. One about a node can end several.
+    pub fn ended_by<'a>(&'a self, entry: &StampedEvent) -> impl Iterator<Item = &'a Interruption> {
+        let logs = match &entry.event.group {
+            Some(group) => Vec::from_iter(self.groups.get(group)),
+            None => self.groups.values().collect(),
+        };
+        let last = logs.into_iter().filter_map(|log| log.past.back());
+        last.filter(|past| past.ended_number == Some(entry.number))
     }
 
     /// The totals of each group.

@@ -252,3 +252,49 @@ fn frozen_io_is_an_outage_until_it_thaws_or_the_group_runs_elsewhere() {
         assert_eq!(outages, [(20, Some(Duration::from_secs(end)))]);
     }
 }
+
+#[test]
+fn an_outage_that_several_nodes_saw_counts_once_and_lasts_through_the_takeover() {
+    let unserved = || EventData::GroupUnserved {
+        group: "web".into(),
+        reason: "the disk hangs".to_owned(),
+        lasted: Span::secs(1),
+    };
+    let served = || EventData::GroupServed { group: "web".into(), node: "alpha".into() };
+    let log = told(&[
+        (10, "alpha", running()),
+        (21, "beta", unserved()),
+        (22, "alpha", unserved()),
+        (50, "beta", served()),
+        (51, "alpha", served()),
+        (101, "beta", unserved()),
+        (291, "beta", lost(Span::secs(1))),
+        (296, "beta", running()),
+        // The service that it needs is down on beta too.
+        (
+            297,
+            "beta",
+            EventData::GroupUnserved {
+                group: "web".into(),
+                reason: String::new(),
+                lasted: Span::secs(2),
+            },
+        ),
+    ]);
+    let now = Duration::from_secs(300);
+    let found = log.all().map(|past| (past.lasted(now).as_secs(), past.kept_running));
+    assert_eq!(Vec::from_iter(found), [(30, true), (196, false), (4, false)]);
+    assert_eq!(log.states(), [("web".into(), RecordedState::Impaired)].into());
+    assert_eq!(log.totals().map(|(_, totals)| totals.takeovers).sum::<u64>(), 1);
+}
+
+#[test]
+fn the_late_stop_of_a_machine_that_was_paused_is_no_planned_move() {
+    let log = told(&[
+        (10, "alpha", running()),
+        (20, "alpha", stopping()),
+        (23, "beta", lost(Span::secs(3))),
+        (25, "beta", running()),
+    ]);
+    assert!(log.all().all(|past| past.fault && past.cause.contains("fell silent")));
+}

@@ -1,7 +1,8 @@
 //! Health checks that fail or cannot be run, while what they check is left running.
 
-use super::{ClusterProblem, ProblemKind, WHY_CHARS, is_served};
+use super::{ClusterProblem, ProblemKind, WHY_CHARS};
 use crate::formatting::clause;
+use crate::served::runs;
 use crm_core::data::checks::{CheckFault, Health};
 use crm_core::data::status::{GroupStatus, Status};
 
@@ -24,7 +25,7 @@ fn of_group(status: &GroupStatus, cluster: &Status) -> Option<ClusterProblem> {
     let CheckFault { resource, health } = status.check_fault.clone()?;
     let (group, node) = (status.id.clone(), status.owner.clone()?);
     // A group that does not count as running is a problem already.
-    if !is_served(status, cluster) {
+    if !runs(status, cluster) {
         return None;
     }
     let problem = match health {

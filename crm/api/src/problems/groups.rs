@@ -4,6 +4,7 @@ use super::advice::{find_node, obstacles, ways_out};
 use super::replicated_data::{is_safe_target, missing_copy_advice, resyncs};
 use super::{ClusterProblem, Gravity, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
+use crate::served::{is_left_broken, is_served, is_silent, reported, runs};
 use crate::{Annotations, Remark};
 use crm_core::data::compat::status::last_failure;
 use crm_core::data::packet::GroupPhase;
@@ -15,8 +16,6 @@ use crm_core::data::status::{
 use crm_core::model::Follow;
 use crm_core::types::id::{GroupId, NodeId, ResourceId};
 use std::time::Duration;
-
-const RESTORE: &str = "restore the quorum, as its line above says";
 
 /// The problem of one group. Groups with the same finding share a line.
 struct Finding {
@@ -71,27 +70,30 @@ pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
 }
 
 fn line(finding: Finding, groups: Vec<GroupId>, seen: ProblemInput<'_>) -> ClusterProblem {
-    let first = groups.first().map_or("", GroupId::as_str);
-    let next = finding.next.replace("GROUPS", &names(&groups, NAMED)).replace("GROUP", first);
+    let advice = finding.next.replace("GROUPS", &names(&groups, NAMED));
+    let next_for =
+        |group: &GroupId| match (finding.see_why, advice.replace("GROUP", group.as_str())) {
+            (false, next) => next,
+            (true, next) if next.is_empty() => format!("`crm why {group}`"),
+            (true, next) => format!("`crm why {group}`; {next}"),
+        };
     let mut problem = ClusterProblem::new((finding.kind)(groups.clone())).why(finding.why);
     if finding.is_served && problem.gravity == Gravity::Down {
         problem.gravity = Gravity::Risk;
     }
-    if finding.see_why {
-        let separator = if next.is_empty() { "" } else { "; " };
-        problem.next = format!("`crm why {first}`{separator}{next}");
-        problem.next_after_why = Some(next);
-    } else {
-        problem.next = next;
+    if let Some(first) = groups.first() {
+        problem.next = next_for(first);
+        problem.next_after_why = finding.see_why.then(|| advice.replace("GROUP", first.as_str()));
     }
+    problem.next_by_group = groups.iter().map(|id| (id.clone(), next_for(id))).collect();
     let since = groups.iter().filter_map(|group| seen.down_since.get(group)).min().copied();
-    let runs = matches!(
+    let is_running = matches!(
         problem.kind,
         ProblemKind::GroupOutOfSight(_)
             | ProblemKind::NoOtherNode(_)
             | ProblemKind::FailedOnNode(_)
     );
-    let since = since.filter(|_| !runs && !finding.is_served);
+    let since = since.filter(|_| !is_running && !finding.is_served);
     ClusterProblem { awaits: finding.awaits, groups, ..problem }.since(since, seen.now)
 }
 
@@ -138,7 +140,7 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
             let is_database = group.follows.is_some()
                 || status.services.iter().any(|it| it.id.as_str() == group.id.as_str());
             Finding::new(ProblemKind::GroupFrozen, why).next(match is_database {
-                true => "remove that cause; if a node is silent, follow the line about it",
+                true => "remove that cause; if a standby is silent, bring it back",
                 // A move waits until the copies can be compared again.
                 false if !group.data.is_empty() => {
                     "remove that cause; if a disk waits, do not stop GROUP: that would hang"
@@ -183,8 +185,8 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
             down(format!("it failed on {on}, which tries again after a pause{cause}"))
                 .next(format!("fix the cause on {on}"))
         }
-        GroupPhase::Stopped | GroupPhase::Failed => nowhere(group, status),
-        GroupPhase::Unknown if runs_elsewhere => nowhere(group, status),
+        GroupPhase::Stopped | GroupPhase::Failed => nowhere(group, seen),
+        GroupPhase::Unknown if runs_elsewhere => nowhere(group, seen),
         GroupPhase::Starting | GroupPhase::Running => starting(group, on, seen),
         GroupPhase::Stopping => {
             let step = after("; ", progress(group, seen.background).as_deref());
@@ -203,14 +205,6 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
 
 fn after(separator: &str, text: Option<&str>) -> String {
     text.map(|text| format!("{separator}{text}")).unwrap_or_default()
-}
-
-/// The owner's report about the group's resources.
-fn reported(group: &GroupStatus) -> Option<&str> {
-    group.reasons.0.iter().rev().find_map(|reason| match reason {
-        Reason::Reported { text } => Some(text.as_str()),
-        _ => None,
-    })
 }
 
 /// Advice for the case that the node with the other copy does not return.
@@ -234,7 +228,7 @@ fn starting(group: &GroupStatus, on: &str, seen: ProblemInput<'_>) -> Finding {
         let found = down(format!("it cannot work on {on} now: {fault}{others}"));
         return match stale_advice(group) {
             Some(stale) => found.next(format!("bring the node with the other copy back; {stale}")),
-            None => found.next("repair that fault (other lines may name its source); GROUP then starts by itself, and no command is needed"),
+            None => found.next("repair that fault; GROUP then starts by itself"),
         };
     }
     let step = progress(group, seen.background);
@@ -242,27 +236,6 @@ fn starting(group: &GroupStatus, on: &str, seen: ProblemInput<'_>) -> Finding {
     Finding::new(ProblemKind::GroupStarting, format!("on {on}{step}")).next(format!(
         "wait: a start that exceeds its timeout fails, and the cluster then tries another node. If it should not take so long, check on {on} what it waits for"
     ))
-}
-
-/// Whether a resource has failed on its owner and `on_fail: block` leaves it so.
-#[must_use]
-pub fn is_left_broken(group: &GroupStatus) -> bool {
-    let failure = group.owner.as_ref().and_then(|owner| group.failure_details.get(owner));
-    // The failure stays on record when the resource recovers by itself.
-    failure.is_some_and(|failure| failure.is_blocked()) && reported(group).is_some()
-}
-
-/// Whether a group runs on a reachable node. The last report of a silent node may be outdated.
-#[must_use]
-pub fn is_served(group: &GroupStatus, status: &Status) -> bool {
-    let owner = |node: &&NodeStatus| Some(&node.id) == group.owner.as_ref();
-    let heard = status.nodes.iter().find(owner).is_some_and(|node| !is_silent(node));
-    let runs = group.phase == GroupPhase::Running || group.starts_additions;
-    runs && heard && !is_left_broken(group) && group.frozen.is_none()
-}
-
-fn is_silent(node: &NodeStatus) -> bool {
-    !matches!(node.state, NodeState::Online | NodeState::Joining)
 }
 
 /// Whether a node may be running groups without this node's knowledge.
@@ -330,7 +303,8 @@ fn on_silent_node(owner: &NodeStatus, group: &GroupStatus, seen: ProblemInput<'_
     let found = if is_dead { down(format!("node {node} is off")) } else { maybe_down(silent) };
     let because = |found: Finding, clause: &str| Finding { why: found.why + clause, ..found };
     if quorum::is_minority(status) {
-        return because(found, ", and too few nodes are left here to take it over").next(RESTORE);
+        return because(found, ", and too few nodes are left here to take it over")
+            .next(quorum::next_step(seen));
     }
     if status.maintenance.is_some() && status.quorum {
         return because(found, ", and nothing is fenced or taken over during maintenance").next(
@@ -406,7 +380,8 @@ fn successor(group: &GroupStatus, owner: &NodeStatus, status: &Status) -> String
 }
 
 /// Explains why the group runs on no node.
-fn nowhere(group: &GroupStatus, status: &Status) -> Finding {
+fn nowhere(group: &GroupStatus, seen: ProblemInput<'_>) -> Finding {
+    let status = seen.status;
     if !status.quorum && group.without_quorum.is_none() {
         let found = match status.nodes.iter().any(is_out_of_sight) {
             true => Finding::new(
@@ -415,7 +390,7 @@ fn nowhere(group: &GroupStatus, status: &Status) -> Finding {
             ),
             false => down("nothing is started without a quorum".to_owned()),
         };
-        return found.next(RESTORE);
+        return found.next(quorum::next_step(seen));
     }
     if let Some(found) = group.reasons.0.iter().find_map(|it| awaits_group(it, status)) {
         return found;
@@ -539,7 +514,7 @@ fn is_due_to_maintenance(obstacle: &Obstacle, group: &GroupStatus, status: &Stat
 
 /// Resources that have failed and stay so, because of `on_fail: ignore`.
 fn ignored_failures(seen: ProblemInput<'_>) -> impl Iterator<Item = ClusterProblem> {
-    let served = seen.status.groups.iter().filter(move |group| is_served(group, seen.status));
+    let served = seen.status.groups.iter().filter(move |group| runs(group, seen.status));
     // A failing health check has a line of its own.
     served.filter(|group| group.check_fault.is_none()).filter_map(move |group| {
         let (id, node) = (&group.id, group.owner.as_ref()?);
@@ -580,7 +555,7 @@ pub fn degradations<'a>(
 fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     let mut all = Vec::new();
     // What a silent node reported last may no longer be so.
-    let known = |group: &&GroupStatus| is_served(group, seen.status);
+    let known = |group: &&GroupStatus| runs(group, seen.status);
     for group in seen.status.groups.iter().filter(known) {
         let (id, on) = (&group.id, group.owner.as_ref().map_or("its node", NodeId::as_str));
         for (resource, reason, since) in degradations(group, seen.background) {

@@ -28,7 +28,7 @@ mod starvation;
 mod witness_store;
 
 pub use advice::steps_to_allow;
-pub use groups::{degradations, is_left_broken, is_served, progress};
+pub use groups::{degradations, progress};
 pub use kind::ProblemKind;
 pub use needs::is_wanted_on;
 pub use quorum::lost_quorum;
@@ -88,6 +88,9 @@ pub struct ClusterProblem {
     /// What remains of `next` for a reader of `crm why`, if `next` begins with that command.
     #[serde(skip)]
     pub next_after_why: Option<String>,
+    /// `next` for each group, if several share the line. `next` names only the first.
+    #[serde(skip)]
+    pub next_by_group: SortedMap<GroupId, String>,
 }
 
 /// Since when each group has been down, as time since the Unix epoch. It comes from the history.
@@ -143,6 +146,10 @@ pub fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     all.extend(recovered::problems(seen));
 
     for problem in &mut all {
+        if problem.gravity == Gravity::Down && problem.since.is_none() {
+            let since = problem.groups.iter().filter_map(|id| seen.down_since.get(id)).min();
+            *problem = problem.clone().since(since.copied(), seen.now);
+        }
         problem.in_maintenance = changes::is_in_maintenance(problem, seen.status)
             || changes::is_caused_by_reboot(problem, seen.status);
     }
@@ -166,6 +173,7 @@ impl ClusterProblem {
             awaits: None,
             next: String::new(),
             next_after_why: None,
+            next_by_group: SortedMap::new(),
         }
     }
 

@@ -1,7 +1,8 @@
 //! Named checks and everywhere services that are not healthy, and groups that run without them.
 
-use super::{ClusterProblem, NAMED, ProblemKind, WHY_CHARS, is_served};
+use super::{ClusterProblem, NAMED, ProblemKind, WHY_CHARS};
 use crate::formatting::{clause, names};
+use crate::served::{failed_service, runs};
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::{GroupStatus, NeedReport, NeedState, NeedStatus, Status};
 use crm_core::types::id::{NodeId, ServiceId};
@@ -79,7 +80,7 @@ pub fn is_wanted_on(service: &NeedStatus, node: &NodeId, status: &Status) -> boo
 }
 
 fn without_needs(group: &GroupStatus, status: &Status) -> Option<ClusterProblem> {
-    let node = group.owner.as_ref().filter(|_| is_served(group, status) && !group.ending)?;
+    let node = group.owner.as_ref().filter(|_| runs(group, status) && !group.ending)?;
     let failed = group.unmet_needs.iter().filter(|unmet| unmet.state == NeedState::Failed);
     let needs: Vec<String> = failed.map(|unmet| unmet.need.clone()).collect();
     let first = needs.first()?;
@@ -95,7 +96,7 @@ fn without_needs(group: &GroupStatus, status: &Status) -> Option<ClusterProblem>
     } else {
         "it stays until another node can run it with all that it needs".to_owned()
     };
-    let lacks_service = status.everywhere.iter().any(|service| needs.contains(&service.name));
+    let lacks_service = failed_service(group, status).is_some();
     let (id, node) = (group.id.clone(), node.clone());
     let kind =
         ProblemKind::NeedsUnmet { group: id.clone(), node: node.clone(), needs, lacks_service };

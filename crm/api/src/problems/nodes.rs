@@ -46,7 +46,7 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
         NodeState::Lost | NodeState::Unseen if links::is_running(id, seen) => {
             new(ProblemKind::NodeSilent)
                 .why("it is running, but this node cannot use its packets")
-                .next("correct the key or the setting that the other lines name")
+                .next("give both nodes the same authkeys and cluster name")
         }
         // A proof of death ends with its epoch, and a new daemon knows of none.
         NodeState::Lost | NodeState::Unseen if was_fenced && node.switched_off_in.is_none() => {

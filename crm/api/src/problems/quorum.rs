@@ -1,15 +1,18 @@
 //! A lost quorum. It is an outage unless every group is known to be served.
 
-use super::{ClusterProblem, ProblemInput, ProblemKind, is_served, links};
+use super::{ClusterProblem, ProblemInput, ProblemKind, links};
 use crate::formatting::names;
-use crm_core::data::status::{GroupStatus, NodeState, NodeStatus, Status, Warning, WithoutQuorum};
+use crate::served::{is_served, runs};
+use crm_core::data::status::{
+    GroupStatus, NodeState, NodeStatus, OneWayLink, Status, Warning, WithoutQuorum,
+};
 use crm_core::types::id::NodeId;
 
 /// The effect of the lost quorum on the groups.
 #[must_use]
 pub fn lost_quorum(status: &Status) -> ProblemKind {
     let is_maintained = |group: &&GroupStatus| {
-        group.without_quorum == Some(WithoutQuorum::Maintained) && is_served(group, status)
+        group.without_quorum == Some(WithoutQuorum::Maintained) && runs(group, status)
     };
     let acts_alone = status.groups.iter().any(|group| group.without_quorum.is_some());
     let mut wanted = status.groups.iter().filter(|group| !group.stopped_by_operator).peekable();
@@ -26,13 +29,11 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
         return None;
     }
     let problem = ClusterProblem::new(lost_quorum(status));
-    if links::is_isolated(seen) {
-        let next = "restore this node's network, as the line above says";
-        return Some(problem.why("this node is cut off").next(next));
+    if let Some(cause) = links::isolation(seen) {
+        return Some(problem.why("this node is cut off").next(cause.next));
     }
-    if links::firewall(seen).is_some() {
-        let next = "correct this node's firewall, as the line above says";
-        return Some(problem.why("this node receives no heartbeats").next(next));
+    if let Some(cause) = links::firewall(seen) {
+        return Some(problem.why("this node receives no heartbeats").next(cause.next));
     }
     let warnings = &status.warning_details;
     if let Some(cause) = warnings.iter().find(|warning| is_own_cause(warning, seen)) {
@@ -41,9 +42,9 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
                 "if the address is wrong, `crm join ADDRESS` with that of a running node, then `systemctl restart crmd`. Otherwise check that cluster.yaml there names this node, and that both have the same authkeys"
             }
             Warning::ConnectionFault { .. } => {
-                return Some(problem.why("the other nodes are running, but this node cannot use their packets").next(
-                    "correct the key or the setting that the line above names; `crm status` on another node shows what runs",
-                ));
+                let why = "the other nodes are running, but this node cannot use their packets";
+                let next = "correct that; `crm status` on another node shows what runs";
+                return Some(problem.why(format!("{why}: {cause}")).next(next));
             }
             Warning::HistoriesDiverged { .. } if !status.nodes.iter().all(is_heard) => {
                 return Some(
@@ -62,8 +63,9 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
         _ => None,
     });
     let missing: Vec<&NodeId> = unreachable.unwrap_or(silent);
-    if missing.is_empty() && status.one_way_links.iter().any(|it| it.link.is_none()) {
-        let next = "repair the one-way connection, as its line below says";
+    let one_way = status.one_way_links.iter().find(|it| it.link.is_none());
+    if let Some(OneWayLink { from, to, port, .. }) = one_way.filter(|_| missing.is_empty()) {
+        let next = format!("let UDP port {port} from {from} through the firewall of {to}");
         return Some(problem.why("heartbeats pass in one direction only").next(next));
     }
     if let Some(wait) = warnings.iter().find(|it| matches!(it, Warning::AwaitsSuccessors { .. }))
@@ -96,7 +98,11 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
 
     let problem = problem.why(format!("no heartbeats from {}", names(&missing, 8)));
     let check = "first check every silent machine (console, network)";
-    Some(problem.next(match to_confirm(status) {
+    let unfenced = status.nodes.iter().filter(|node| !is_heard(node));
+    let unfenced = unfenced.filter(|node| node.fencing_failure().is_some());
+    let unfenced = Vec::from_iter(unfenced.map(|node| node.id.clone()));
+    let is_stuck = !unfenced.is_empty() && !is_minority(status);
+    Some(problem.next(match to_confirm(status).or(is_stuck.then_some(&unfenced)) {
         Some(nodes) => {
             let commands = confirmations(nodes.iter(), "");
             format!("{check}. Only if it is dead: cut its power, then {commands}")
@@ -107,8 +113,14 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
             voters(status).count(),
             confirmations(missing.into_iter(), " --override-quorum")
         ),
-        None => format!("{check}, then follow the lines below"),
+        None => format!("{check}, and switch on what is off"),
     }))
+}
+
+/// What restores the quorum. The problems that follow from its loss repeat this, because each of
+/// them may be read alone, in an alert.
+pub(super) fn next_step(seen: ProblemInput<'_>) -> String {
+    problem(seen).map(|problem| problem.next).unwrap_or_default()
 }
 
 /// A node that has given way never takes over by itself, even if the serving side falls silent.

@@ -1,9 +1,11 @@
 //! Faults that the cluster has repaired automatically. The status lists these faults for an
 //! operator who was paged.
 
-use super::{ClusterProblem, ProblemInput, ProblemKind, WHY_CHARS, is_served};
+use super::{ClusterProblem, ProblemInput, ProblemKind, WHY_CHARS};
 use crate::Interruption;
 use crate::formatting::clause;
+use crate::served::is_served;
+use crm_core::data::status::GroupStatus;
 use crm_core::data::status::event::RestartCount;
 use std::time::Duration;
 
@@ -17,6 +19,7 @@ const LINES_MAX: usize = 3;
 pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     let served = seen.status.groups.iter().filter(|group| is_served(group, seen.status));
     let mut recent: Vec<&Interruption> = served
+        .filter(|group| is_history_current(group, seen))
         .filter_map(|group| seen.background.recovered.get(&group.id))
         .filter(|past| past.ended.is_some_and(|ended| seen.now.saturating_sub(ended) < SHOWN))
         .collect();
@@ -30,6 +33,13 @@ pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
         recent = others;
     }
     lines
+}
+
+/// A node that has just returned may not have fetched the last takeover yet.
+fn is_history_current(group: &GroupStatus, seen: ProblemInput<'_>) -> bool {
+    let runs = seen.background.last_runs.get(&group.id).into_iter().flatten();
+    let last = runs.max_by_key(|(_, run)| run.since);
+    last.is_none_or(|(node, _)| Some(node) == group.owner.as_ref())
 }
 
 fn line(
@@ -46,6 +56,7 @@ fn line(
     let kind = ProblemKind::GroupRecovered { groups: groups.clone(), millis };
     let cause = clause(newest.failure.as_ref().unwrap_or(&newest.cause), WHY_CHARS);
     let repair = match from == to {
+        true if newest.kept_running => "that has passed".to_owned(),
         true => format!(
             "the cluster restarted it on {to}{}",
             newest.restart.map(restarts_left).unwrap_or_default()
@@ -57,7 +68,7 @@ fn line(
     let group = seen.status.groups.iter().find(|group| group.id == newest.group)?;
     let is_excluded = group.verdicts.iter().any(|it| it.node == *from && !it.possible);
     let next = match is_excluded {
-        true => format!("see the other lines about {from}"),
+        true => format!("`crm why {}` shows what keeps it off {from}", group.id),
         false => format!("no command is needed for this; look for the cause in the logs of {from}"),
     };
     let problem = ClusterProblem::new(kind).why(format!("{cause}, and {repair}{doubt}")).next(next);

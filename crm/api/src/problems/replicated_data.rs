@@ -1,7 +1,8 @@
 //! What the agents have found out about replicated data, and the progress of resyncs.
 
-use super::{ClusterProblem, ProblemKind, is_served, is_successor};
+use super::{ClusterProblem, ProblemKind, is_successor};
 use crate::formatting::lasting;
+use crate::served::runs;
 use crm_collections::SortedMap;
 use crm_core::data::compat::status::mark_reason;
 use crm_core::data::data_report::{DataFinding, FindingLevel, Resync};
@@ -41,7 +42,7 @@ fn resync_advice(group: &GroupStatus, node: &NodeId, status: &Status) -> String 
     let id = &group.id;
     if status.services.iter().any(|service| service.id.as_str() == id.as_str()) {
         let confirm = format!("`crm clear {id} --node {node} --resynced`");
-        return match is_served(group, status) {
+        return match runs(group, status) {
             true => format!("give {node} a new copy of the primary's data, then run {confirm}"),
             false => format!(
                 "`crm service promote {id} NODE` chooses the data of another node, and {confirm} \
@@ -49,7 +50,7 @@ fn resync_advice(group: &GroupStatus, node: &NodeId, status: &Status) -> String 
             ),
         };
     }
-    if !is_served(group, status)
+    if !runs(group, status)
         || group.owner.as_ref().is_none_or(|it| group.stale_marks.contains_key(it))
     {
         return format!(

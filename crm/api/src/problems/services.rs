@@ -1,10 +1,11 @@
 //! Managed services that have no primary, no standby, or data that need a person.
 
-use super::{ClusterProblem, ProblemKind, WHY_CHARS};
+use super::{ClusterProblem, Gravity, ProblemKind, WHY_CHARS};
 use crate::formatting::clause;
 use crate::replication::{blocking_holder, can_copy, can_take_over, rollback, state, stream};
+use crate::served::{commits_wait, is_served};
 use crm_core::data::replication::{Ledger, STANDBY, Server};
-use crm_core::data::status::{ManagedStatus, ServiceStatus, Status};
+use crm_core::data::status::{GroupStatus, ManagedStatus, ServiceStatus, Status};
 use crm_core::model::SyncMode;
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 
@@ -21,7 +22,8 @@ pub(super) fn add(status: &Status, all: &mut Vec<ClusterProblem>) {
             .groups
             .iter()
             .filter(|group| group.follows.as_ref().is_some_and(|follow| follow.service == *id));
-        let groups: Vec<GroupId> = followers.chain([own]).map(|group| group.id.clone()).collect();
+        let groups: Vec<GroupId> =
+            followers.clone().chain([own]).map(|group| group.id.clone()).collect();
         let found = match &managed.ledger {
             None => Some(
                 ClusterProblem::new(ProblemKind::ServiceNotSetUp { service: id.clone() })
@@ -50,7 +52,13 @@ pub(super) fn add(status: &Status, all: &mut Vec<ClusterProblem>) {
             if let Some(first) = replaced.into_iter().next() {
                 (found.since, found.lasts_secs) = (first.since, first.lasts_secs);
             }
-            all.push(ClusterProblem { groups: vec![own.id.clone()], ..found });
+            let is_down = |group: &&GroupStatus| {
+                let is_wanted = !group.stopped_by_operator;
+                found.gravity == Gravity::Down && is_wanted && !is_served(group, status)
+            };
+            let about = std::iter::once(own).chain(followers.filter(is_down));
+            let groups = about.map(|group| group.id.clone()).collect();
+            all.push(ClusterProblem { groups, ..found });
         } else {
             all.extend(standbys_behind(status, service, managed));
         }
@@ -116,17 +124,7 @@ fn without_standby(
     let is_meant_to = |node: &NodeId| {
         !managed.asynchronous.contains(node) && !managed.never_promote.contains(node)
     };
-    let is_away = |node: &NodeId| {
-        // A primary with a score does not know whether its standbys stream.
-        managed.copies.get(node).is_none_or(|copy| copy.score.is_some() && !copy.streams)
-            || stream(managed, node).is_some_and(|one| one.missing)
-    };
-    let awaited = ledger.awaited();
-    let is_blocked = match ledger.waits_for_one() {
-        true => awaited.keys().all(is_away),
-        false => awaited.keys().any(is_away),
-    };
-    let problem = if managed.sync == SyncMode::Required && is_blocked {
+    let problem = if commits_wait(managed) {
         ClusterProblem::new(ProblemKind::CommitsWait { service: id.clone() })
             .next("bring the standby back, or apply `sync: on` to go on without it")
     } else if others().any(is_meant_to) && !others().any(|node| can_take_over(managed, node)) {

@@ -1,4 +1,5 @@
 use super::*;
+use crate::is_served;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::reboot::{RebootRun, RebootStep};
 use crm_core::data::record::Failures;

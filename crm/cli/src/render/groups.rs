@@ -4,7 +4,7 @@ use super::table::table;
 use crate::group_state::{GroupState, is_running, other_copies};
 use crate::output::{Output, Tone};
 use crm_api::formatting::{clause, names};
-use crm_api::{Annotations, degradations, is_left_broken, is_served, progress};
+use crm_api::{Annotations, degradations, impairment, is_left_broken, is_served, progress, runs};
 use crm_collections::SortedMap;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::{GroupStatus, Reason, Reasons, Status};
@@ -61,7 +61,10 @@ fn rows(
             let reason = clause(&in_short(group, status, background), REASON_CHARS);
             vec![
                 group.id.to_string(),
-                GroupState::of(group, status).word().to_owned(),
+                match is_impaired(group, status) {
+                    true => "not served".to_owned(),
+                    false => GroupState::of(group, status).word().to_owned(),
+                },
                 owner,
                 reason,
             ]
@@ -69,6 +72,7 @@ fn rows(
         .collect();
     table(&["GROUP", "STATE", "NODE", "WHY"], &rows, |row, column, cell| {
         let tone = groups.get(row).map_or(Tone::Faint, |group| match group.phase {
+            _ if is_impaired(group, status) => Tone::Bad,
             _ if is_running(group, status) => Tone::Good,
             GroupPhase::StopFailed | GroupPhase::Failed => Tone::Bad,
             GroupPhase::Stopped if group.stopped_by_operator => Tone::Faint,
@@ -78,10 +82,17 @@ fn rows(
     })
 }
 
+fn is_impaired(group: &GroupStatus, status: &Status) -> bool {
+    runs(group, status) && !is_served(group, status)
+}
+
 /// A short text for the table. The problems above the table have the details.
 fn in_short(group: &GroupStatus, status: &Status, background: &Annotations) -> String {
     if let Some(copies) = other_copies(group, status) {
         return format!("another copy: {copies}");
+    }
+    if let Some(cause) = impairment(group, status).filter(|_| runs(group, status)) {
+        return cause;
     }
     match &group.owner {
         Some(owner) if GroupState::of(group, status) == GroupState::Unknown => {
@@ -108,7 +119,7 @@ pub(super) fn reason(group: &GroupStatus, status: &Status, background: &Annotati
     let mut reasons = group.reasons.0.clone();
     reasons.retain(|reason| !matches!(reason, Reason::ConfirmDead { .. }));
     if let Some(first @ Reason::Granted { .. }) = reasons.first_mut()
-        && let Some(node) = group.owner.as_ref().filter(|_| !is_served(group, status))
+        && let Some(node) = group.owner.as_ref().filter(|_| !runs(group, status))
     {
         let text = format!("it is assigned to {node} until {node} stops it or is proved off");
         *first = Reason::Other { text };

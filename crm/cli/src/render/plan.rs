@@ -4,7 +4,6 @@ use crm_api::{StampedEvent, formatting};
 use crm_collections::SortedMap;
 use crm_config::{GroupBudget, Usual};
 use crm_core::data::preview::{GroupChange, Impact, Preview, ServiceChange};
-use crm_core::data::status::event::EventCode;
 use crm_core::data::status::{NodeState, Status};
 use crm_core::model::Cluster;
 use crm_core::types::id::{GroupId, NodeId};
@@ -14,28 +13,21 @@ use std::time::Duration;
 
 /// How long each group took to stop and to start, the last time.
 #[derive(Debug, Default)]
-pub(crate) struct Pace {
-    stops: SortedMap<GroupId, Span>,
-    starts: SortedMap<GroupId, Span>,
-}
+pub(crate) struct Pace(SortedMap<GroupId, crm_api::Pace>);
 
 impl Pace {
     pub(crate) fn tell(&mut self, entry: &StampedEvent) {
-        let (Some(group), Some(lasted)) = (&entry.event.group, entry.event.lasted) else { return };
-        match entry.event.code() {
-            EventCode::GroupRunning => self.starts.insert(group.clone(), lasted),
-            EventCode::GroupStopped => self.stops.insert(group.clone(), lasted),
-            _ => None,
-        };
+        if let Some(group) = &entry.event.group {
+            self.0.entry(group.clone()).or_default().tell(&entry.event);
+        }
     }
 
     /// From the first stop, or after `before`, until it serves again.
     fn away(&self, group: &GroupId, before: Option<Span>) -> String {
-        let start = self.starts.get(group);
-        let first = before.or(self.stops.get(group).copied());
-        match (first, start) {
-            (Some(first), Some(start)) => format!("away for about {}", said(first + *start)),
-            (None, Some(start)) => format!("away for its stop and about {} to start", said(*start)),
+        let crm_api::Pace { stop, start } = self.0.get(group).copied().unwrap_or_default();
+        match (before.or(stop), start) {
+            (Some(first), Some(start)) => format!("away for about {}", said(first + start)),
+            (None, Some(start)) => format!("away for its stop and about {} to start", said(start)),
             (Some(first), None) => format!("away for about {} and its first start", said(first)),
             (None, None) => {
                 "away for its stop and its first start, which have not been measured yet".to_owned()

@@ -2,7 +2,7 @@
 
 use crate::local_time;
 use crate::output::{Output, Tone};
-use crm_api::{ClusterProblem, Gravity, moment};
+use crm_api::{ClusterProblem, Gravity, ProblemKind, moment};
 
 /// Lines at most: what is beyond is counted.
 const LINES_MAX: usize = 14;
@@ -13,7 +13,8 @@ pub(crate) fn draw(cluster: &str, problems: &[ClusterProblem], output: &Output) 
     }
     let shown = if problems.len() > LINES_MAX { LINES_MAX - 1 } else { problems.len() };
     let mut text = String::new();
-    for problem in problems.iter().take(shown) {
+    for (index, problem) in problems.iter().enumerate().take(shown) {
+        let problem = &without_repeated_advice(problem, &problems[..index]);
         let code = output.tone(Tone::Faint, &format!("[{}]", problem.kind.code()));
         text.push_str(&format!("{} {code}\n", marked_line(problem, output)));
     }
@@ -22,6 +23,17 @@ pub(crate) fn draw(cluster: &str, problems: &[ClusterProblem], output: &Output) 
         text.push_str(&format!("      and {more} more: `crm status --json` has them all\n"));
     }
     text
+}
+
+/// The problems that follow from a lost quorum all have its long advice.
+fn without_repeated_advice(problem: &ClusterProblem, above: &[ClusterProblem]) -> ClusterProblem {
+    let has_it = |other: &ClusterProblem| {
+        matches!(other.kind, ProblemKind::NoQuorum { .. }) && other.next == problem.next
+    };
+    match above.iter().any(has_it) {
+        true => ClusterProblem { next: "restore the quorum (above)".to_owned(), ..problem.clone() },
+        false => problem.clone(),
+    }
 }
 
 /// The problem's line after `DOWN`, `RISK` or `NOTE`.

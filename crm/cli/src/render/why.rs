@@ -8,7 +8,7 @@ use crate::output::{Output, Tone};
 use crm_api::formatting::{clause, lasting};
 use crm_api::{
     ClusterProblem, Gravity, Interruption, OutageLog, ProblemKind, Snapshot, degradations,
-    is_served,
+    is_served, runs,
 };
 use crm_core::data::compat::status::{last_failure, mark_reason};
 use crm_core::data::readiness::Readiness;
@@ -78,8 +78,7 @@ pub(crate) fn draw(
             .map(|past| interruption(past, snapshot.now, &short)),
     );
     // During maintenance, an outage is counted only when it is handled.
-    let is_uncounted =
-        !is_served(group, &snapshot.status) && snapshot.status.in_maintenance(&group.id);
+    let is_uncounted = !runs(group, &snapshot.status) && snapshot.status.in_maintenance(&group.id);
     let availability = snapshot
         .background
         .availability
@@ -229,7 +228,7 @@ fn resources(group: &GroupStatus, snapshot: &Snapshot) -> String {
     let degraded = degradations(group, &snapshot.background);
     let rows = group.resources.iter().map(|resource| {
         let state = match elsewhere {
-            Some(_) if is_served(group, status) && !has_fault => "running (as its group)",
+            Some(_) if runs(group, status) && !has_fault => "running (as its group)",
             Some(_) => "not reported",
             None => word(resource.phase),
         };

@@ -8,7 +8,7 @@ use crm_core::data::status::{GroupStatus, NodeStatus, Status, Verdict};
 pub(crate) fn draw(group: &GroupStatus, node: &NodeStatus, status: &Status) -> String {
     let (id, name) = (&group.id, &node.id);
     if group.owner.as_ref() == Some(name) {
-        let state = match crm_api::is_served(group, status) {
+        let state = match crm_api::runs(group, status) {
             true => String::new(),
             false => format!(", where its state is: {}", GroupState::of(group, status).word()),
         };

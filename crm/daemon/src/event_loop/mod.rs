@@ -17,6 +17,7 @@ mod silence_probes;
 mod spin_guard;
 mod stall_monitor;
 mod start;
+mod status_poll;
 
 pub(crate) use start::start;
 
@@ -112,6 +113,7 @@ struct Daemon {
     read_ahead: ReadAhead,
     dry_runs: dry_runs::DryRuns,
     stall_monitor: StallMonitor,
+    status_poll: status_poll::StatusPoll,
     stale: StalePrimaries,
     readiness: readiness::OpenChecks,
     /// The configuration text in force.
@@ -175,6 +177,7 @@ impl Daemon {
             pending_keys: SortedSet::new(),
             keys_refused: None,
             own_faults: Default::default(),
+            status_poll: Default::default(),
             silence_probes: Default::default(),
             versions,
             configured_nodes: Vec::new(),
@@ -259,7 +262,7 @@ impl Daemon {
         for hook in self.stale.poll(now, id, || node.status(now)) {
             self.parts.processes.run_hook(Box::new(hook));
         }
-        if self.poll_readiness(now)? == Flow::End {
+        if self.poll_readiness(now)? == Flow::End || self.poll_status(now)? == Flow::End {
             return Ok(Flow::End);
         }
         self.parts.links.announce(self.node.link_announcement());

@@ -24,7 +24,7 @@ impl Log {
         Log { path: path(directory, node), file: None, bytes: 0, newest }
     }
 
-    /// Does not sync: entries lost in a power failure still exist on the other nodes.
+    /// Does not sync: the entries of other nodes can be fetched again after a power failure.
     /// `before_rotation` gets the file's path.
     pub(super) fn append(
         &mut self,

@@ -11,17 +11,21 @@ mod checkpoint;
 mod clock;
 mod exchange;
 mod file;
+mod outage_recorder;
 mod read;
 mod sign_of_life;
 mod writer;
 
 pub(crate) use clock::Reading;
+pub(crate) use outage_recorder::OutageRecorder;
 pub(crate) use read::entries;
 pub(crate) use sign_of_life::keep_renewing;
 pub(crate) use writer::{HistoryPayload, HistoryWriter};
 
 use clock::HistoryClock;
-use crm_api::{Annotations, DownSince, OutageLog, StampedEvent};
+use crm_api::{Annotations, DownSince, OutageLog, RecordedState, StampedEvent};
+use crm_collections::SortedMap;
+use crm_core::types::id::GroupId;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -73,6 +77,10 @@ impl History {
     /// The groups that are down, and since when.
     pub(crate) fn down_since(&self) -> DownSince {
         self.outages().down_since()
+    }
+
+    pub(crate) fn recorded_states(&self) -> SortedMap<GroupId, RecordedState> {
+        self.outages().states()
     }
 
     pub(crate) fn note_alert_service(&self) {

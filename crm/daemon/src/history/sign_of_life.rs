@@ -3,7 +3,8 @@
 
 use super::History;
 use super::clock::{Reading, micros};
-use std::fs::OpenOptions;
+use crm_core::types::id::NodeId;
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -22,8 +23,12 @@ pub(super) fn last(directory: &Path) -> Option<(u64, Duration)> {
 }
 
 /// Renews the file for as long as the process lives, in a thread that may wait for the disk.
-pub(crate) fn keep_renewing(history: History) -> io::Result<()> {
+///
+/// The thread also syncs this node's own entries, because it cannot fetch those again. Without
+/// them, it would not know after a reset which groups it had run.
+pub(crate) fn keep_renewing(history: History, me: &NodeId) -> io::Result<()> {
     let thread = std::thread::Builder::new().name("crmd-alive".to_owned()).stack_size(STACK_BYTES);
+    let own_entries = super::file::path(history.directory(), me);
     let renew = move || {
         let mut options = OpenOptions::new();
         options.create(true).write(true).truncate(false);
@@ -37,6 +42,7 @@ pub(crate) fn keep_renewing(history: History) -> io::Result<()> {
                 let line = format!("{:020} {:020}\n", history.clock().read(now), micros(now.wall));
                 let _ = file.write_all_at(line.as_bytes(), 0).and_then(|()| file.sync_data());
             }
+            let _ = File::open(&own_entries).and_then(|entries| entries.sync_data());
             std::thread::sleep(INTERVAL);
         }
     };

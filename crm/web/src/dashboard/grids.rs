@@ -1,7 +1,10 @@
 //! The grids with one column for each node: groups, the roles of services, and what groups need.
 
 use super::{Badge, Tone};
-use crm_api::{ClusterProblem, Gravity, Snapshot, degradations, is_served, progress, replication};
+use crm_api::{
+    ClusterProblem, Gravity, Snapshot, degradations, impairment, is_served, progress, replication,
+    runs,
+};
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::readiness::Readiness;
 use crm_core::data::status::{
@@ -66,7 +69,7 @@ fn state(group: &GroupStatus, snapshot: &Snapshot, problems: &[ClusterProblem]) 
     let is_down =
         |it: &ClusterProblem| it.gravity == Gravity::Down && it.groups.contains(&group.id);
     if problems.iter().any(is_down) {
-        Tone::Bad.badge("down", step)
+        Tone::Bad.badge("down", impairment(group, status).unwrap_or(step))
     } else if is_served(group, status) {
         match degradations(group, background).first() {
             Some((resource, why, _)) => Tone::Warn.badge("degraded", format!("{resource}: {why}")),
@@ -80,7 +83,7 @@ fn state(group: &GroupStatus, snapshot: &Snapshot, problems: &[ClusterProblem]) 
 }
 
 fn owner_cell(group: &GroupStatus, node: &NodeStatus, tone: Tone, status: &Status) -> Badge {
-    if is_served(group, status) {
+    if runs(group, status) {
         let label = if group.ending { "leaving" } else { "running" };
         return if tone == Tone::Bad { tone } else { Tone::Active }.badge(label, "");
     }
@@ -154,7 +157,7 @@ fn resource(resource: &Resource, group: &GroupStatus, snapshot: &Snapshot) -> Ba
     let attributes = attributes.filter(|(name, _)| !INTERNAL.contains(&name.as_str()));
     details.extend(attributes.map(|(name, value)| format!("{name} {value}")));
     let tone = match degradations(group, &snapshot.background) {
-        _ if !is_served(group, &snapshot.status) => Tone::Idle,
+        _ if !runs(group, &snapshot.status) => Tone::Idle,
         degraded if degraded.iter().any(|(id, ..)| **id == resource.id) => Tone::Warn,
         _ => Tone::Good,
     };

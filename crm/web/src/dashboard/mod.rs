@@ -7,7 +7,7 @@ mod nodes;
 mod timeline;
 
 use crate::status_cache::{CachedStatus, Past};
-use crm_api::{ClusterProblem, Gravity, formatting, is_served};
+use crm_api::{ClusterProblem, Gravity, ProblemKind, is_served};
 use crm_core::data::status::event::Severity;
 use crm_core::data::status::{NodeState, Protection, Status};
 use serde::Serialize;
@@ -86,7 +86,7 @@ pub(crate) fn of<'a>(cached: &'a CachedStatus, past: &'a Past) -> Dashboard<'a> 
         seen_from: status.node.as_ref().map_or("", |id| id.as_str()),
         now: millis(snapshot.now),
         verdict: verdict(&problems, status),
-        figures: figures(status),
+        figures: figures(status, &problems),
         columns: status.nodes.iter().map(|node| node.id.as_str()).collect(),
         groups: grids::groups(snapshot, &problems, cluster),
         services: grids::services(status),
@@ -103,8 +103,13 @@ pub(crate) fn of<'a>(cached: &'a CachedStatus, past: &'a Past) -> Dashboard<'a> 
 fn verdict(problems: &[ClusterProblem], status: &Status) -> Badge {
     let worst = problems.first().map(|problem| problem.gravity);
     let worst_ones = problems.iter().filter(|problem| Some(problem.gravity) == worst);
-    let what: Vec<&str> = worst_ones.map(|problem| problem.what.as_str()).collect();
-    let what = formatting::names(&what, 2);
+    let headlines: Vec<&str> = worst_ones.map(|problem| problem.what.as_str()).collect();
+    let what = match headlines[..] {
+        [first, second, ref rest @ ..] if !rest.is_empty() => {
+            format!("{first} · {second} · {} more", rest.len())
+        }
+        _ => headlines.join(" · "),
+    };
     match worst {
         Some(Gravity::Down) => Tone::Bad.badge("Down", what),
         Some(Gravity::Risk) => Tone::Warn.badge("At risk", what),
@@ -115,21 +120,31 @@ fn verdict(problems: &[ClusterProblem], status: &Status) -> Badge {
     }
 }
 
-fn figures(status: &Status) -> Vec<Badge> {
+fn figures(status: &Status, problems: &[ClusterProblem]) -> Vec<Badge> {
     let ratio = |part: usize, all: usize, what: &str| {
         let tone = if part == all { Tone::Good } else { Tone::Warn };
         tone.badge(format!("{part} / {all}"), what)
     };
     let served = status.groups.iter().filter(|group| is_served(group, status)).count();
     let online = status.nodes.iter().filter(|node| node.state == NodeState::Online).count();
+    let is_outage = |it: &ClusterProblem| it.gravity == Gravity::Down && !it.groups.is_empty();
+    let groups = ratio(served, status.groups.len(), "groups served");
+    let mut silent = status.nodes.iter().filter(|node| node.state != NodeState::Online);
+    let has_failed = silent.any(|node| node.fencing_failure().is_some());
+    let is_unusable = |problem: &ClusterProblem| {
+        use ProblemKind::{DeviceFailed, DeviceMiswired};
+        matches!(problem.kind, DeviceFailed { .. } | DeviceMiswired { .. })
+    };
     vec![
-        ratio(served, status.groups.len(), "groups running"),
+        if problems.iter().any(is_outage) { Badge { tone: Tone::Bad, ..groups } } else { groups },
         ratio(online, status.nodes.len(), "nodes online"),
         match status.coordinator.as_ref().filter(|_| status.quorum) {
             Some(node) => Tone::Good.badge("Quorum", format!("led by {node}")),
             None => Tone::Bad.badge("No quorum", "no coordinator"),
         },
         match status.protection_kind {
+            _ if has_failed => Tone::Bad.badge("Failed", "fencing"),
+            _ if problems.iter().any(is_unusable) => Tone::Warn.badge("Device fault", "fencing"),
             Some(Protection::FencingDevice) => Tone::Good.badge("Devices", "fencing"),
             Some(Protection::Watchdogs) => Tone::Good.badge("Watchdogs", "fencing"),
             Some(Protection::WatchdogsNotArmed) => Tone::Warn.badge("Not armed", "fencing"),

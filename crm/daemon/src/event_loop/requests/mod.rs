@@ -133,13 +133,18 @@ fn command_event(by: String, command: &Command) -> EventData {
 }
 
 impl Daemon {
+    pub(super) fn ask_for_status(
+        &mut self,
+        answer: oneshot::Sender<Reply>,
+    ) -> Result<Flow, String> {
+        let request = self.requests.add(answer, STATUS_TIMEOUT, Awaited::Status);
+        self.input(Input::StatusWanted { request })
+    }
+
     pub(crate) fn handle_request(&mut self, client_request: ClientRequest) -> Result<Flow, String> {
         let ClientRequest { request, who, answer } = client_request;
         let reply = match request {
-            Request::Status => {
-                let request = self.requests.add(answer, STATUS_TIMEOUT, Awaited::Status);
-                return self.input(Input::StatusWanted { request });
-            }
+            Request::Status => return self.ask_for_status(answer),
             Request::Command(command) => match *command {
                 Command::ConfirmDead { node } => {
                     return Ok(self.confirm_dead(node, false, who, answer));

@@ -357,6 +357,11 @@ events! {
         => "group {group} runs, but its clients have been waiting for {lasted:#}: {reason}";
     Info "group-thawed" GroupThawed { group: GroupId, lasted: Span }
         => "group {group} is no longer frozen, after {lasted:#}";
+    /// Any node records these two, if its status shows an outage that the history lacks.
+    Error "group-unserved" GroupUnserved { group: GroupId, reason: String, lasted: Span }
+        => "group {group} has not been served for {lasted:#}: {reason}";
+    Info "group-served" GroupServed { group: GroupId, node: NodeId }
+        => "group {group} is served by {node} again";
     Info "drbd-handler" HandlerRequest { group: GroupId, request: String }
         => "DRBD's handler asks to {request}";
     Warning "copy-stale" CopyStale { group: GroupId, node: NodeId, owner: NodeId }
