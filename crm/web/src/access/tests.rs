@@ -207,13 +207,14 @@ fn versions_cipher_suites_curves_and_headers_are_honoured() {
     assert_eq!(server.get("/", ""), "details 200");
 
     let config = format!(
-        "{TLS}  max_version: TLS12\n  curve_preferences: [CurveP521, CurveP256]\n  \
+        "{TLS}  max_version: TLS12\n  curve_preferences: [CurveP521, CurveP384]\n  \
          cipher_suites: [TLS_RSA_WITH_AES_128_CBC_SHA, TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384]\n\
          http_server_config:\n  http2: true\n  headers:\n    \
          {{Strict-Transport-Security: max-age=60, Content-Security-Policy: default-src 'self'}}\n"
     );
     assert_eq!(server.change("web.yml", &config), Ok(()));
-    for options in ["--tlsv1.3", "--ciphers ECDHE-ECDSA-AES128-GCM-SHA256", "--curves X25519"] {
+    for options in ["--tlsv1.3", "--ciphers ECDHE-ECDSA-AES128-GCM-SHA256", "--curves X25519:P-256"]
+    {
         assert_eq!(server.get("/", options), REFUSED, "{options}");
     }
     let answer = server.get("/", "-i --ciphers ECDHE-ECDSA-AES256-GCM-SHA384");
