@@ -193,7 +193,8 @@ fn the_rules_and_the_dashboard_follow_a_reboot_an_outage_and_the_death_of_the_cl
     wait_fired(lab, prometheus, "CrmServiceDown");
     assert_eq!(prometheus.fired(CRITICAL), ["CrmServiceDown"]);
 
-    lab.node(standby).crm(&["confirm-dead", primary, "--yes"]);
+    // The device's `check` always reports that the power is on.
+    lab.node(standby).crm(&["confirm-dead", primary, "--i-am-certain", primary, "--ignore-device"]);
     site.wait_shown("Service", &writers, is_yes);
     site.wait_shown("Roles", &[("node", standby), ("role", "primary")], is_yes);
     lab.wait("no critical alert is left, and the outage stays on the dashboard", LIMIT, |_| {
@@ -239,4 +240,10 @@ fn the_fourth_takeover_within_an_hour_warns() {
         start_web(lab.node(owner), &[]);
     }
     wait_fired(&lab, &prometheus, "CrmGroupFlaps");
+
+    // This cluster has no database, no replicated data, and no check of its fencing devices.
+    let absent = ["crm_service_", "crm_standby_lag_", "crm_resync_", "crm_fence_"];
+    assert_eq!(prometheus.failures(&absent), NONE);
+    let failures = prometheus.failures(&absent[1..]);
+    assert!(failures.len() == 2 && failures[0].starts_with("Roles: never had"), "{failures:?}");
 }
