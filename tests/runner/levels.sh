@@ -233,6 +233,7 @@ page() {
     part browser tests/debian/status-page
     part rules promtool test rules dist/monitoring/alerts.test.yml
     part prometheus nodes --ignored prometheus::
+    part channels nodes --ignored --nocapture channels::
 }
 
 postgresql() {

@@ -39,6 +39,21 @@ impl Disk {
         let guard = Guard::start("exec losetup --detach \"$0\"", std::slice::from_ref(&device));
         Disk { device, _guard: guard }
     }
+
+    /// Makes every write to its filesystem wait until the result is dropped.
+    ///
+    /// # Panics
+    /// If the filesystem cannot be frozen.
+    #[must_use]
+    pub fn freeze(&self) -> impl Sized + use<> {
+        // The freeze belongs to the filesystem, so any private mount of it will do.
+        const FSFREEZE: &str = r#"mount "$0" /mnt && fsfreeze "$1" /mnt"#;
+        let thaw = format!("exec unshare --mount sh -c '{FSFREEZE}' \"$0\" --unfreeze");
+        let guard = Guard::start(&thaw, std::slice::from_ref(&self.device));
+        let mut freeze = tool("unshare");
+        said(freeze.args(["--mount", "sh", "-c", FSFREEZE]).arg(&self.device).arg("--freeze"));
+        guard
+    }
 }
 
 fn tool(program: &str) -> Command {

@@ -9,6 +9,7 @@ mod both_active;
 mod busy_filesystem;
 mod busy_reload;
 mod causes;
+mod channels;
 mod clones;
 mod database;
 mod database_site;

@@ -67,6 +67,16 @@ fn now() -> f64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }
 
+/// An open alert is sent again when its next step changes, but never twice with the same one.
+fn without_new_steps(pages: &mut Vec<&Page>) {
+    let mut previous: Option<&Page> = None;
+    pages.retain(|page| {
+        let step = |page: &Page| page.text.rsplit_once("Next: ").map(|(_, step)| step.to_owned());
+        let before = previous.replace(page).filter(|before| before.state == "firing");
+        !before.is_some_and(|before| page.state == "firing" && step(before) != step(page))
+    });
+}
+
 impl AlertJudge {
     pub(crate) fn start(lab: &Laboratory) -> AlertJudge {
         let probe = |(group, _, address): (&'static str, &str, &str)| {
@@ -131,7 +141,8 @@ impl AlertJudge {
             .collect();
         for (group, gaps) in gaps {
             let key = format!("down/{group}");
-            let own: Vec<&Page> = pages.iter().filter(|page| page.key == key).collect();
+            let mut own: Vec<&Page> = pages.iter().filter(|page| page.key == key).collect();
+            without_new_steps(&mut own);
             let tolerance = deadtime.as_secs_f64().max(1.0);
             let found = self.compare(group, &gaps, &own, tolerance);
             failures

@@ -1,0 +1,138 @@
+//! The faults, and the operator's repair of each.
+
+use super::judge::{Outage, wait_until_all_is_well};
+use super::site::{LIMIT, Site};
+use crate::support::{TWO, wait_possible};
+use crm_tests::namespaces::{FenceMode, Pager};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Fault {
+    /// The proxy dies on both nodes, and cannot start.
+    DeadService,
+    /// A server with `on_fail: ignore` hangs.
+    FailingCheck,
+    /// Both disks of the owner hang, so that its events reach no other node.
+    FrozenDisks,
+    /// The owner loses power together with its fencing device.
+    PulledPlug,
+    /// A group fails on both nodes.
+    DamagedData,
+    /// No fault, and so no page.
+    PlannedMove,
+}
+
+impl Fault {
+    pub(super) const ALL: [Fault; 6] = [
+        Fault::DeadService,
+        Fault::FailingCheck,
+        Fault::FrozenDisks,
+        Fault::PulledPlug,
+        Fault::DamagedData,
+        Fault::PlannedMove,
+    ];
+
+    /// Returns the figures.
+    pub(super) fn run(self, site: &mut Site) -> String {
+        wait_until_all_is_well(site);
+        match self {
+            Fault::DeadService => dead_service(site),
+            Fault::FailingCheck => failing_check(site),
+            Fault::FrozenDisks => frozen_disks(site),
+            Fault::PulledPlug => pulled_plug(site),
+            Fault::DamagedData => damaged_data(site),
+            Fault::PlannedMove => planned_move(site),
+        }
+    }
+}
+
+fn dead_service(site: &Site) -> String {
+    let outage = Outage::begin(site, "front", TWO);
+    set_flag(site, TWO, "mistyped", true);
+    TWO.iter().for_each(|node| signal_server(site, node, 80, "KILL"));
+    outage.is_reported(site, "");
+
+    set_flag(site, TWO, "mistyped", false);
+    site.lab.node("alpha").run("crm", &["clear", "proxy"]);
+    outage.is_over(site)
+}
+
+fn failing_check(site: &Site) -> String {
+    let (outage, owner) = (Outage::begin(site, "app", TWO), site.owner("app"));
+    signal_server(site, owner, 81, "STOP");
+    outage.is_reported(site, "crm restart app");
+
+    signal_server(site, owner, 81, "CONT");
+    outage.is_over(site)
+}
+
+fn frozen_disks(site: &Site) -> String {
+    let owner = site.owner("db");
+    let outage = Outage::begin(site, "db", &[other(owner)]);
+    let frozen = site.disks[owner].freeze();
+    set_flag(site, &[owner], "frozen", true);
+    signal_server(site, owner, 82, "STOP");
+    outage.is_reported(site, "");
+
+    // The other node must record the end without the owner's events too.
+    set_flag(site, &[owner], "frozen", false);
+    signal_server(site, owner, 82, "CONT");
+    let figures = outage.is_over(site);
+    drop(frozen);
+    figures
+}
+
+fn pulled_plug(site: &mut Site) -> String {
+    let owner = site.owner("db");
+    let outage = Outage::begin(site, "db", &[other(owner)]);
+    site.lab.set_fencing(FenceMode::Lost);
+    site.lab.power_off(owner);
+    outage.is_reported(site, &format!("crm confirm-dead {owner}"));
+
+    site.lab.node(other(owner)).crm(&["confirm-dead", owner, "--i-am-certain", owner]);
+    let figures = outage.is_over(site);
+    site.lab.set_fencing(FenceMode::Works);
+    site.boot(owner);
+    site.lab.node(other(owner)).run("crm", &["fence-drill", owner]);
+    figures
+}
+
+fn damaged_data(site: &Site) -> String {
+    let outage = Outage::begin(site, "db", TWO);
+    set_flag(site, TWO, "damaged", true);
+    outage.is_reported(site, "crm clear db");
+
+    set_flag(site, TWO, "damaged", false);
+    site.lab.node("alpha").run("crm", &["clear", "db"]);
+    outage.is_over(site)
+}
+
+fn planned_move(site: &Site) -> String {
+    let (before, to) = (Pager::pages(&site.lab).len(), other(site.owner("db")));
+    let outage = Outage::begin(site, "db", TWO);
+    wait_possible(&site.lab, "db", to);
+    site.lab.node(to).crm(&["migrate", "db", to]);
+
+    // This notice follows any page about the move.
+    let new_pages = || Pager::pages(&site.lab).split_off(before);
+    let is_announced = |_: &_| new_pages().iter().any(|page| page.text.starts_with("db has moved"));
+    site.lab.wait("the move is announced", LIMIT, is_announced);
+    assert!(new_pages().iter().all(|page| page.state != "firing"), "{:#?}", new_pages());
+    outage.is_recorded(site)
+}
+
+fn other(node: &str) -> &'static str {
+    if node == TWO[0] { TWO[1] } else { TWO[0] }
+}
+
+fn set_flag(site: &Site, nodes: &[&str], name: &str, is_set: bool) {
+    for file in nodes.iter().map(|node| site.lab.node(node).disk.join(name)) {
+        let done = if is_set { std::fs::write(file, "") } else { std::fs::remove_file(file) };
+        done.expect("the flag");
+    }
+}
+
+/// A node sees only its own processes.
+fn signal_server(site: &Site, node: &str, port: u16, signal: &str) {
+    let server = format!("pgrep -f '^[^ ]*lab-web 0.0.0.0:{port}$'");
+    site.lab.node(node).script(&format!("kill -{signal} $({server})"));
+}

@@ -1,0 +1,141 @@
+//! A pair with three groups, each with a client. Both nodes run `crm web` and the alert service.
+
+use crate::support::{TWO, patient, wait_whole, with_device};
+use crm_collections::SortedMap;
+use crm_tests::namespaces::{Disk, Laboratory, Options, Pager, Probe};
+use crm_tests::prometheus::start_web;
+use std::os::unix::fs::PermissionsExt;
+use std::time::{Duration, Instant};
+
+pub(super) const LIMIT: Duration = Duration::from_secs(90);
+const SERVER: &str = env!("CARGO_BIN_EXE_lab-web");
+const CLIENTS: [(&str, &str); 3] =
+    [("front", "10.77.0.100:80"), ("app", "10.77.0.101:81"), ("db", "10.77.0.102:82")];
+
+/// A stand-in for DRBD, which reports frozen I/O. Its stop takes three seconds.
+const VOLUME: &str = r#"#!/bin/sh
+state="$CRM_STATE_DIR/volume" disk="${0%/agents/volume}"
+case "$1" in
+meta-data)
+    echo '{"name": "volume", "version": "1.0", "short_description": "A stand-in", "parameters": [],
+        "actions": [{"name": "start"}, {"name": "stop"}, {"name": "status"}, {"name": "validate"},
+        {"name": "meta-data"}]}' ;;
+validate) ;;
+start) [ ! -e "$disk/damaged" ] || { echo "reason it is damaged" >&3; exit 1; }; : >"$state" ;;
+stop) [ ! -e "$state" ] || [ -e "$disk/damaged" ] || sleep 3; rm -f "$state" ;;
+status)
+    [ -e "$state" ] && [ ! -e "$disk/damaged" ] || exit 7
+    [ ! -e "$disk/frozen" ] || echo "attribute frozen its disk does not answer" >&3 ;;
+*) exit 3 ;;
+esac
+"#;
+
+pub(super) struct Site {
+    clients: SortedMap<&'static str, Probe>,
+    pub(super) lab: Laboratory,
+    pager: Pager,
+    /// The real disks of the nodes' state directories.
+    pub(super) disks: SortedMap<&'static str, Disk>,
+}
+
+impl Site {
+    pub(super) fn start() -> Site {
+        let mut lab = Laboratory::new(Options::new(TWO, 1));
+        let mut disks = SortedMap::new();
+        for name in TWO {
+            let agent = lab.node(name).disk.join("agents/volume");
+            std::fs::write(&agent, VOLUME).expect("the agent");
+            std::fs::set_permissions(&agent, PermissionsExt::from_mode(0o755)).expect("its mode");
+            let disk = Disk::ext4(&lab.node(name).disk, 32);
+            mount_state(&lab, name, &disk);
+            disks.insert(*name, disk);
+        }
+        lab.found(&configuration(&lab));
+
+        let (period, patience) = (Duration::from_millis(100), Duration::from_millis(500));
+        let client = |(group, address): (&'static str, &str)| {
+            let address = address.parse().expect("an address");
+            (group, Probe::patient(lab.client_process(), address, period, patience))
+        };
+        let clients = CLIENTS.map(client).into();
+        let mut site = Site { clients, lab, pager: Pager::default(), disks };
+        TWO.iter().for_each(|name| site.start_services(name));
+        site
+    }
+
+    pub(super) fn boot(&mut self, name: &str) {
+        self.lab.power_on(name);
+        mount_state(&self.lab, name, &self.disks[name]);
+        self.lab.node_mut(name).start_daemon(&[]);
+        self.start_services(name);
+        wait_whole(&self.lab);
+    }
+
+    pub(super) fn owner(&self, group: &str) -> &'static str {
+        let (owner, _) = self.lab.place(group).expect("an owner");
+        TWO.iter().find(|name| **name == owner).expect("a node")
+    }
+
+    /// When the group's client was last answered.
+    pub(super) fn last_answer(&self, group: &str) -> Option<Instant> {
+        let mut answers = self.clients[group].answers().into_iter();
+        answers.rfind(|answer| answer.from.is_some()).map(|answer| answer.done)
+    }
+
+    /// The time since `since` in which the client went without an answer.
+    pub(super) fn time_unserved(&self, group: &str, since: Instant) -> Duration {
+        let (mut total, mut last, mut has_missed) = (Duration::ZERO, since, false);
+        for answer in self.clients[group].answers().iter().filter(|answer| answer.done > since) {
+            if answer.from.is_none() {
+                has_missed = true;
+                continue;
+            }
+            if std::mem::take(&mut has_missed) {
+                total += answer.done - last;
+            }
+            last = answer.done;
+        }
+        total
+    }
+
+    fn start_services(&mut self, name: &str) {
+        start_web(self.lab.node(name), &[]);
+        self.pager.keep_running(&self.lab);
+    }
+}
+
+fn mount_state(lab: &Laboratory, name: &str, disk: &Disk) {
+    lab.node(name).script(&format!("mount {} \"$CRM_STATE\"", disk.device.display()));
+}
+
+/// The proxy starts only while its node has no file `mistyped`.
+fn configuration(lab: &Laboratory) -> String {
+    let (script, disks) = (lab.directory.join("proxy"), lab.directory.display());
+    let text = format!("test ! -e {disks}/$(uname -n)/mistyped && exec {SERVER} 0.0.0.0:80\n");
+    std::fs::write(&script, text).expect("a script");
+
+    let groups = format!(
+        r#"  front: {{needs: [proxy], failback: manual, resources: [vip: 10.77.0.100/24]}}
+  app:
+    failback: manual
+    resources:
+      - vip: 10.77.0.101/24
+      - process:
+          command: {SERVER} 0.0.0.0:81
+          check: {{http: "http://127.0.0.1:81/", interval: 500ms, timeout: 1s, fall: 2}}
+          on_fail: ignore
+  db:
+    failback: manual
+    resources:
+      - volume: {{interval: 500ms}}
+      - vip: 10.77.0.102/24
+      - process: {SERVER} 0.0.0.0:82
+services:
+  proxy:
+    {{agent: process, kind: everywhere, command: /bin/sh {}, ready_tcp: "127.0.0.1:80"}}
+{}"#,
+        script.display(),
+        Pager::yaml(lab)
+    );
+    patient(&with_device(lab, &groups))
+}
