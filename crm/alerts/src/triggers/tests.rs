@@ -166,6 +166,12 @@ fn a_planned_move_pages_only_if_it_exceeds_its_prediction_or_fails() {
         cluster.snapshot.status.groups[0].phase = GroupPhase::Stopping;
     };
     let mut cluster = Cluster::with(&["db"]);
+    // The quick stop of a failed group predicts nothing.
+    cluster.fails(0);
+    cluster.log("gamma", EventData::GroupStopped { group: "db".into(), lasted: Span::ZERO });
+    cluster.runs(0, "gamma");
+    cluster.pass(5);
+
     for (from, to) in [("gamma", "beta"), ("beta", "gamma")] {
         begin(&mut cluster, from);
         assert_eq!(cluster.pass(8), [""; 0]);

@@ -13,14 +13,23 @@ const UNMEASURED: Span = Span::secs(10);
 pub struct Pace {
     pub stop: Option<Span>,
     pub start: Option<Span>,
+    /// The stop of what has failed says nothing about that of a working group.
+    has_failed: bool,
 }
 
 impl Pace {
     /// Takes the group's next event.
     pub fn tell(&mut self, event: &Event) {
         match event.code() {
-            EventCode::GroupRunning => self.start = event.lasted.or(self.start),
-            EventCode::GroupStopped => self.stop = event.lasted.or(self.stop),
+            EventCode::GroupRunning | EventCode::GroupAdopted => {
+                (self.start, self.has_failed) = (event.lasted.or(self.start), false);
+            }
+            EventCode::GroupStopped if !self.has_failed => {
+                self.stop = event.lasted.or(self.stop);
+            }
+            EventCode::ResourceFailed | EventCode::StartFailed | EventCode::GroupFailed => {
+                self.has_failed = true;
+            }
             _ => {}
         }
     }

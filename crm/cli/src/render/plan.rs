@@ -24,7 +24,7 @@ impl Pace {
 
     /// From the first stop, or after `before`, until it serves again.
     fn away(&self, group: &GroupId, before: Option<Span>) -> String {
-        let crm_api::Pace { stop, start } = self.0.get(group).copied().unwrap_or_default();
+        let crm_api::Pace { stop, start, .. } = self.0.get(group).copied().unwrap_or_default();
         match (before.or(stop), start) {
             (Some(first), Some(start)) => format!("away for about {}", said(first + start)),
             (None, Some(start)) => format!("away for its stop and about {} to start", said(start)),
