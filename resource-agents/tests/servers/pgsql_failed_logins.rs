@@ -37,7 +37,7 @@ fn stays_degraded(server: &Resource, text: &str) {
 }
 
 fn refusals_are_no_failure(directory: &Path, server: &Resource) {
-    stays_degraded(&server.clone().with("login", "stranger"), "pg_hba.conf");
+    stays_degraded(&server.clone().with("login", "unlisted"), "pg_hba.conf");
     stays_degraded(&server.clone().with("database", "none"), "does not exist");
     stays_degraded(&server.clone().with("database", "template0"), "not currently accepting");
     sql(directory, PORT, "ALTER ROLE agent SET session_preload_libraries = 'misspelt'");

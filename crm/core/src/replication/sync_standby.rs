@@ -55,7 +55,7 @@ pub(crate) fn self_reported(
         near,
         // The promotion has set the wait up, before the first status check.
         awaited: wait.is_none_or(|it| it.awaited),
-        caught_up: wait.filter(|it| received >= it.barrier).and_then(|it| it.caught_up),
+        caught_up: wait.filter(|wait| received >= wait.barrier).and_then(|wait| wait.caught_up),
         ..Stream::default()
     }
 }

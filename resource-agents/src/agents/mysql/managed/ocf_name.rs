@@ -111,5 +111,6 @@ fn without_wrapper(binary: String) -> Option<String> {
     let places = ["", "../sbin/", "../libexec/"].into_iter();
     let mut all =
         places.flat_map(|place| SERVERS.map(|name| path.with_file_name(format!("{place}{name}"))));
-    all.find(|it| it.is_absolute() && child::is_executable(it)).map(|it| it.display().to_string())
+    let server = all.find(|file| file.is_absolute() && child::is_executable(file))?;
+    Some(server.display().to_string())
 }
