@@ -2,6 +2,8 @@
 //!
 //! Without a weight, a failure is a fault: the machine gives the addresses up, even if it is the last one. That is `on_need_failure: stop`. With a
 //! weight, the addresses move only if another machine then has a higher priority and preempts. That is `stay`, if the numbers make it happen.
+//! A weight that only keeps a machine from taking the addresses becomes a need too, or they would
+//! return to a machine whose check fails.
 
 use super::commands::{by_node, common_user};
 use super::model::{Probe, State, Subject, Tracked, Unit};
@@ -28,6 +30,8 @@ type Row<'m> = Vec<Option<&'m Tracked>>;
 enum Effect {
     Always,
     Sometimes,
+    /// It never does, but a failure on a backup keeps that machine from becoming the master.
+    OnlyOnBackup,
     Never,
 }
 
@@ -90,6 +94,10 @@ pub(super) fn translate(
             Effect::Never if has_unseen => guess(&stays),
             Effect::Always => at.note(moves),
             Effect::Never => at.note(stays),
+            Effect::OnlyOnBackup => at.changed(format!(
+                "the weight {weights} only kept the addresses from moving to a machine where the \
+                 check fails; here they also leave a node where it begins to fail"
+            )),
             Effect::Sometimes => at.changed(format!(
                 "the weight {weights} moved the addresses only between some machines; here they leave every node where the check fails"
             )),
@@ -184,10 +192,27 @@ fn effect(sides: &[(usize, &Unit, i32)], loss: impl Fn(usize) -> Option<i32>) ->
         }
     }
     match (moves, stays) {
+        (false, _) if holds_a_backup_back(sides, loss) => Effect::OnlyOnBackup,
         (false, _) => Effect::Never,
         (true, false) => Effect::Always,
         (true, true) => Effect::Sometimes,
     }
+}
+
+/// Whether a failure keeps a backup from preempting a master, or from succeeding a dead master
+/// before another backup.
+fn holds_a_backup_back(sides: &[(usize, &Unit, i32)], loss: impl Fn(usize) -> Option<i32>) -> bool {
+    sides.iter().any(|(index, backup, total)| {
+        let Some(loss) = loss(*index) else { return false };
+        let (healthy, failing) = (backup.announced(*total), backup.announced(total - loss));
+        let mut others = sides.iter().filter(|(other, ..)| other != index);
+        others.any(|(_, rival, rival_total)| {
+            let rival = rival.announced(*rival_total);
+            let loses_preemption = backup.election.preempts && healthy > rival && failing <= rival;
+            let loses_election = sides.len() > 2 && healthy >= rival && failing < rival;
+            loses_preemption || loses_election
+        })
+    })
 }
 
 impl Checks<'_> {

@@ -24,8 +24,9 @@ fn imported_files_behave_as_under_keepalived() {
     let seeds = first.parse().expect("a seed")..=last.parse().expect("a seed");
     let seeds = std::sync::Mutex::new(seeds);
     let next = || seeds.lock().expect("the seeds").next();
+    let of_seed = |seed| compare(&format!("seed {seed}"), &Scenario::new(seed));
     let run =
-        || std::iter::from_fn(next).filter_map(|seed| compare(seed).err()).collect::<Vec<_>>();
+        || std::iter::from_fn(next).filter_map(|seed| of_seed(seed).err()).collect::<Vec<_>>();
     let differences = std::thread::scope(|scope| {
         [scope.spawn(run), scope.spawn(run)]
             .map(|thread| thread.join().expect("a comparison"))
@@ -34,9 +35,14 @@ fn imported_files_behave_as_under_keepalived() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-fn compare(seed: u64) -> Result<(), String> {
-    let scenario = Scenario::new(seed);
-    let (mut theirs, mut ours) = (Pair::of_keepalived(&scenario), Pair::of_crm(&scenario));
+#[test]
+#[ignore = "a minute and a half: tests/run imports"]
+fn a_weight_keeps_the_addresses_from_returning_to_a_failing_node() {
+    assert_eq!(compare("the return", &Scenario::return_with_a_failing_script()), Ok(()));
+}
+
+fn compare(name: &str, scenario: &Scenario) -> Result<(), String> {
+    let (mut theirs, mut ours) = (Pair::of_keepalived(scenario), Pair::of_crm(scenario));
     let mut history = String::new();
     for step in &scenario.steps {
         theirs.apply(*step);
@@ -52,16 +58,14 @@ fn compare(seed: u64) -> Result<(), String> {
         }
         history.push_str(&format!("  {step:?}: {:?}\n", seen.0));
         if seen.0 != seen.1 {
-            let summary = format!(
-                "seed {seed} differs. keepalived:\n{history}crm at the last step: {:?}",
-                seen.1
-            );
+            let summary =
+                format!("{name} differs. keepalived:\n{history}crm at the last step: {:?}", seen.1);
             println!("{summary}\n{}\n{}", theirs.report(), ours.report());
             return Err(summary);
         }
         theirs.end_step();
         ours.end_step();
     }
-    println!("seed {seed} agrees:\n{history}");
+    println!("{name} agrees:\n{history}");
     Ok(())
 }

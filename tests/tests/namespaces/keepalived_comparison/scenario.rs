@@ -85,6 +85,32 @@ impl Scenario {
         Scenario { instances, is_sync_group, script, is_reversed, is_weighted, steps }
     }
 
+    /// Only alpha preempts, and its script fails when it returns from a shutdown.
+    pub(super) fn return_with_a_failing_script() -> Scenario {
+        let instance = Instance {
+            priorities: [101, 100],
+            election: ["MASTER", "BACKUP"].map(|state| format!("state {state}\nnopreempt")),
+            tracked: "track_script {\nhealth\n}\n".to_owned(),
+            notify: Vec::new(),
+        };
+        let steps = [
+            ("alpha", Fault::Death, false),
+            ("beta", Fault::Death, false),
+            ("alpha", Fault::Shutdown, true),
+            ("alpha", Fault::ScriptFails, true),
+            ("alpha", Fault::Shutdown, false),
+            ("alpha", Fault::ScriptFails, false),
+        ];
+        Scenario {
+            instances: vec![instance],
+            is_sync_group: false,
+            script: "interval 1\nweight -20".to_owned(),
+            is_reversed: false,
+            is_weighted: true,
+            steps: steps.map(|(node, fault, begins)| Step { node, fault, begins }).into(),
+        }
+    }
+
     pub(super) fn addresses(&self) -> Vec<String> {
         (0..self.instances.len()).map(|number| format!("10.77.0.{}", 100 + number)).collect()
     }
