@@ -3,13 +3,15 @@
 use super::held_addresses::HeldAddresses;
 use super::open_requests::OpenRequests;
 use crate::executor::{CallContext, ReadOnlyCalls, call_agent, cancellation};
+use crate::system::socket_holders::{processes, sockets_of};
 use crm_agents::OPEN_SESSIONS;
 use crm_agents::metadata::{DRAIN, PREPARE, UNPREPARE};
+use crm_collections::SortedMap;
 use crm_core::data::operation::{OpOutcome, OpResult, Operation};
 use crm_core::data::planned_move::{CONNECTIONS_LEFT, MoveOrder, MoveStep};
 use crm_core::types::time::Span;
 use crm_linux::procfs;
-use crm_linux::sock_diag::{self, TcpSocket};
+use crm_linux::sock_diag;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -98,7 +100,7 @@ async fn drain(
     let mut listing = Ok(());
     let all_have_ended = async {
         loop {
-            listing = sockets().await.map(|sockets| requests.update(&sockets));
+            listing = updated(requests.clone()).await.map(|current| requests = current);
             // A session in a transaction seems idle on the network. Only the server's agent knows
             // better.
             let has_sessions =
@@ -140,8 +142,17 @@ async fn drain(
 }
 
 /// On another thread, because a busy server has very many sockets.
-async fn sockets() -> std::io::Result<Vec<TcpSocket>> {
-    spawn_blocking(|| sock_diag::all(sock_diag::OPEN | sock_diag::LISTENING)).await?
+async fn updated(mut requests: OpenRequests) -> std::io::Result<OpenRequests> {
+    let update = move || {
+        requests.update(&sock_diag::all(sock_diag::OPEN | sock_diag::LISTENING)?, holders);
+        Ok(requests)
+    };
+    spawn_blocking(update).await?
+}
+
+/// The process that holds each socket, by inode.
+fn holders() -> SortedMap<u32, i32> {
+    processes().flat_map(|pid| sockets_of(pid).into_iter().map(move |inode| (inode, pid))).collect()
 }
 
 fn haproxy_runs() -> bool {

@@ -1,10 +1,14 @@
 //! Distinguishes connections with a request in progress from idle ones, by when data last went in
 //! each direction (R43).
+//!
+//! A proxy's request to a back end normally has the age of its client's last data. With HTTP/2 the
+//! client may have sent more since, so an older request of the same process counts too, unless
+//! another client accounts for it.
 
 use crm_collections::{SortedMap, SortedSet};
 use crm_linux::sock_diag::{TcpSocket, Traffic};
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// An answer that has paused for this long is taken to be complete.
 const ANSWER_ENDS: Duration = Duration::from_millis(1200);
@@ -22,6 +26,7 @@ const PERIOD_MILLIS: u128 = 250;
 const SSH_PORT: u16 = 22;
 
 /// The connections of the addresses that are being drained.
+#[derive(Clone)]
 pub(super) struct OpenRequests {
     addresses: Vec<IpAddr>,
     /// By the local and the remote end.
@@ -30,6 +35,10 @@ pub(super) struct OpenRequests {
     patience: Duration,
     /// The server passes every slow request on over TCP, where it can be seen.
     is_proxy: bool,
+    /// The process that holds each socket, by inode, as far as that has been looked up.
+    holders: SortedMap<u32, Option<i32>>,
+    /// When a connection last waited for a back end.
+    backend_awaited_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -39,6 +48,9 @@ struct Connection {
     /// When the client last sent data, the server sent a request to a backend, which has not
     /// answered yet.
     awaits_backend: bool,
+    /// The age of an unanswered request to a back end that may be for an earlier request of this
+    /// client.
+    earlier_call: Option<Duration>,
 }
 
 /// What a connection has been seen to do during the drain.
@@ -64,27 +76,85 @@ impl OpenRequests {
     /// `limit` is the group's `drain`.
     pub(super) fn new(addresses: Vec<IpAddr>, limit: Duration, is_proxy: bool) -> OpenRequests {
         let patience = limit.max(ANSWER_OVERDUE);
-        OpenRequests { addresses, connections: SortedMap::new(), patience, is_proxy }
+        let (connections, holders, backend_awaited_at) = Default::default();
+        OpenRequests { addresses, connections, patience, is_proxy, holders, backend_awaited_at }
     }
 
-    /// Takes all open and listening sockets of this machine.
-    pub(super) fn update(&mut self, sockets: &[TcpSocket]) {
-        let backend_calls = backend_calls(sockets);
+    /// Takes all open and listening sockets of this machine. `find_holders` is slow, so it is
+    /// called only for a request to a back end that is new and has no obvious client.
+    pub(super) fn update(
+        &mut self,
+        sockets: &[TcpSocket],
+        find_holders: impl FnOnce() -> SortedMap<u32, i32>,
+    ) {
+        let (accepted, mut calls) = accepted_and_calls(sockets);
         let is_drained = |socket: &&TcpSocket| {
             socket.is_open && self.addresses.contains(&socket.local.ip().to_canonical())
         };
-        let connections = sockets.iter().filter(is_drained).map(|socket| {
+        let drained = Vec::from_iter(sockets.iter().filter(is_drained));
+        let call_times = SortedSet::from_iter(calls.iter().map(|call| sent_at(call)));
+        let connections = drained.iter().map(|socket| {
             let (ends, traffic) = ((socket.local, socket.remote), socket.traffic);
             let before = self.connections.get(&ends);
             let pattern = before.map_or(Pattern::Unknown, |before| before.pattern_after(&traffic));
-
-            let asked = period(traffic.since_received);
-            let mut periods = asked.saturating_sub(1)..=asked + 1;
-            let awaits_backend =
-                periods.any(|period| backend_calls.contains(&(socket.uid, period)));
-            (ends, Connection { traffic, pattern, awaits_backend })
+            let awaits_backend = passed_on_at(socket).any(|time| call_times.contains(&time));
+            (ends, Connection { traffic, pattern, awaits_backend, earlier_call: None })
         });
-        self.connections = connections.collect();
+        let connections = connections.collect();
+
+        // A back end on this machine has the other end of the call, which is no client.
+        let callers = SortedSet::from_iter(calls.iter().map(|call| canonical(call.local)));
+        let drained_times = SortedSet::from_iter(drained.iter().copied().flat_map(passed_on_at));
+        calls.retain(|call| !drained_times.contains(&sent_at(call)));
+        let waits = |client: &&TcpSocket| {
+            let is_back_end = callers.contains(&canonical(client.remote));
+            client.traffic.awaits_answer() && !is_drained(client) && !is_back_end
+        };
+        let calls = without_calls_of(accepted.into_iter().filter(waits), calls);
+        self.connections = connections;
+        self.assign_earlier_calls(calls, drained, find_holders);
+
+        let awaits_backend = |connection: &Connection| {
+            let own_call = connection.awaits_backend.then(|| connection.traffic.quiet_for());
+            own_call.or(connection.earlier_call).is_some_and(|age| age < self.patience)
+        };
+        if self.connections.values().any(awaits_backend) {
+            self.backend_awaited_at = Some(Instant::now());
+        }
+    }
+
+    /// Gives each call to one connection that may have caused it. The right one is unknown, but
+    /// only their number matters.
+    fn assign_earlier_calls(
+        &mut self,
+        mut calls: Vec<&TcpSocket>,
+        mut clients: Vec<&TcpSocket>,
+        find_holders: impl FnOnce() -> SortedMap<u32, i32>,
+    ) {
+        let may_have_caused = |client: &TcpSocket, call: &TcpSocket| {
+            client.uid == call.uid
+                && client.traffic.segments_received > 1
+                && client.traffic.since_received < call.traffic.since_sent
+        };
+        calls.retain(|call| clients.iter().any(|client| may_have_caused(client, call)));
+        if calls.iter().any(|call| !self.holders.contains_key(&call.inode)) {
+            let found = find_holders();
+            let inodes = calls.iter().chain(&clients).map(|socket| socket.inode);
+            self.holders = inodes.map(|inode| (inode, found.get(&inode).copied())).collect();
+        }
+
+        // A younger call has fewer possible clients, so it chooses first.
+        calls.sort_by_key(|call| call.traffic.since_sent);
+        let holder = |socket: &TcpSocket| self.holders.get(&socket.inode).copied().flatten();
+        for call in calls.into_iter().filter(|call| holder(call).is_some()) {
+            let found = clients
+                .iter()
+                .position(|client| may_have_caused(client, call) && holder(client) == holder(call));
+            let Some(client) = found.map(|index| clients.swap_remove(index)) else { continue };
+            if let Some(connection) = self.connections.get_mut(&(client.local, client.remote)) {
+                connection.earlier_call = Some(call.traffic.since_sent);
+            }
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -92,7 +162,10 @@ impl OpenRequests {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        self.activities().any(|(_, activity)| activity == Activity::Busy)
+        // The proxy needs a moment to pass the back end's answer on.
+        let is_answer_due =
+            self.backend_awaited_at.is_some_and(|at| at.elapsed() < WHOLE_ANSWER_ENDS);
+        is_answer_due || self.activities().any(|(_, activity)| activity == Activity::Busy)
     }
 
     /// Counts the connections that may have work in progress, including the clients that have a
@@ -117,12 +190,17 @@ impl OpenRequests {
             Pattern::Unknown | Pattern::Stream => ANSWER_ENDS,
         };
         let awaits_answer = (traffic.awaits_answer() || connection.awaits_backend) && !is_login;
+        let quiet = traffic.quiet_for();
+        let waiting = match awaits_answer || traffic.queued_bytes > 0 {
+            true => Some(quiet),
+            false => connection.earlier_call.filter(|_| !is_login),
+        };
 
-        match traffic.quiet_for() {
-            quiet if quiet < longest_pause => Activity::Busy,
-            _ if !awaits_answer && traffic.queued_bytes == 0 => Activity::Idle,
-            quiet if quiet < self.patience => Activity::Busy,
-            _ => Activity::Unanswered,
+        match waiting {
+            _ if quiet < longest_pause => Activity::Busy,
+            None => Activity::Idle,
+            Some(time) if time < self.patience => Activity::Busy,
+            Some(_) => Activity::Unanswered,
         }
     }
 }
@@ -151,17 +229,49 @@ fn may_end_with_tickets(traffic: &Traffic) -> bool {
         && delay < Duration::from_millis(20)
 }
 
-/// The user and the age of each unanswered request that a local program has sent.
-fn backend_calls(sockets: &[TcpSocket]) -> SortedSet<(u32, u128)> {
+/// The connections that local programs have accepted, and the unanswered requests that they have
+/// sent.
+fn accepted_and_calls(sockets: &[TcpSocket]) -> (Vec<&TcpSocket>, Vec<&TcpSocket>) {
     let listeners = sockets.iter().filter(|socket| !socket.is_open);
     let ports = SortedSet::from_iter(listeners.map(|socket| socket.local.port()));
-    let calls = sockets.iter().filter(|socket| {
+    let (accepted, mut calls): (Vec<_>, Vec<&TcpSocket>) =
+        sockets.iter().partition(|socket| ports.contains(&socket.local.port()));
+    calls.retain(|socket| {
         let Traffic { since_sent, since_received, segments_sent, segments_received, .. } =
             socket.traffic;
-        let has_spoken_last = since_sent < since_received || segments_received == 0;
-        !ports.contains(&socket.local.port()) && segments_sent > 0 && has_spoken_last
+        segments_sent > 0 && (since_sent < since_received || segments_received == 0)
     });
-    calls.map(|socket| (socket.uid, period(socket.traffic.since_sent))).collect()
+    (accepted, calls)
+}
+
+/// Removes one call for each of these clients.
+fn without_calls_of<'a>(
+    clients: impl Iterator<Item = &'a TcpSocket>,
+    calls: Vec<&'a TcpSocket>,
+) -> Vec<&'a TcpSocket> {
+    let mut by_time: SortedMap<_, Vec<_>> = SortedMap::new();
+    for call in calls {
+        by_time.entry(sent_at(call)).or_default().push(call);
+    }
+    for client in clients {
+        let _ = passed_on_at(client).find_map(|time| by_time.get_mut(&time)?.pop());
+    }
+    by_time.into_iter().flat_map(|(_, calls)| calls).collect()
+}
+
+/// The user and the period in which a call was sent.
+fn sent_at(call: &TcpSocket) -> (u32, u128) {
+    (call.uid, period(call.traffic.since_sent))
+}
+
+/// The values of [`sent_at`] for a call that has passed this client's last data on.
+fn passed_on_at(client: &TcpSocket) -> impl Iterator<Item = (u32, u128)> + use<> {
+    let (uid, asked) = (client.uid, period(client.traffic.since_received));
+    (asked.saturating_sub(1)..=asked + 1).map(move |period| (uid, period))
+}
+
+fn canonical(address: SocketAddr) -> (IpAddr, u16) {
+    (address.ip().to_canonical(), address.port())
 }
 
 fn period(age: Duration) -> u128 {
@@ -174,7 +284,6 @@ mod tests {
     use crm_linux::sock_diag::connections_of;
     use std::io::{Read, Write};
     use std::net::{TcpListener, TcpStream};
-    use std::time::Instant;
 
     /// The milliseconds since the last data came and went.
     fn traffic(received: u64, sent: u64) -> Traffic {
@@ -215,6 +324,46 @@ mod tests {
         ] {
             let connection = Connection { traffic, ..Connection::default() };
             assert_eq!(requests.activity(port, &connection), expected, "{what}");
+        }
+    }
+
+    #[test]
+    fn an_older_call_of_the_same_process_is_work_unless_another_client_accounts_for_it() {
+        let listener = TcpListener::bind("127.0.0.78:0").expect("a port");
+        let port = listener.local_addr().expect("an address");
+        let all = crm_linux::sock_diag::all(crm_linux::sock_diag::LISTENING).expect("a list");
+        let listening = all.into_iter().find(|socket| socket.local == port).expect("the listener");
+        // The hundreds of an inode are its process.
+        let socket = |inode: u32, local: SocketAddr, traffic| TcpSocket {
+            inode,
+            local,
+            remote: SocketAddr::new(port.ip(), inode as u16),
+            is_open: true,
+            traffic: Traffic { segments_received: 9, ..traffic },
+            ..listening
+        };
+        let client = |inode| socket(inode, port, traffic(2010, 2000));
+        let call = |inode, age| socket(inode, ([127, 0, 0, 1], 1).into(), traffic(age + 9, age));
+        let elsewhere = socket(103, ([127, 0, 0, 2], port.port()).into(), traffic(5000, 5010));
+        let back_end = TcpSocket { remote: call(110, 0).local, ..elsewhere };
+
+        for (what, others, expected) in [
+            ("a slow request", vec![call(110, 5000)], (true, 1)),
+            ("a local back end", vec![call(110, 5000), back_end], (true, 1)),
+            ("two slow requests", vec![call(110, 5000), call(111, 8000)], (true, 2)),
+            ("an overdue request", vec![call(110, 70_000)], (false, 1)),
+            ("no request", vec![], (false, 0)),
+            ("a later call", vec![call(110, 500)], (false, 0)),
+            ("another process", vec![call(210, 5000)], (false, 0)),
+            ("a client of another address", vec![call(110, 5000), elsewhere], (false, 0)),
+            ("both at once", vec![call(110, 5000), call(111, 5000), elsewhere], (true, 1)),
+        ] {
+            let sockets = [vec![listening, client(101), client(102)], others].concat();
+            let mut requests = OpenRequests::new(vec![port.ip()], Duration::from_secs(20), true);
+            requests.update(&sockets, || (100..300).map(|id| (id as u32, id / 100)).collect());
+            requests.update(&sockets, || panic!("{what}: the holders are known"));
+            let found = (requests.has_work(), requests.count_unfinished(|_| false));
+            assert_eq!(found, expected, "{what}");
         }
     }
 
