@@ -3,20 +3,20 @@
 //! `ureq` could use them as authorities. But `rustls` refuses a server that presents an authority's own certificate, which is what
 //! `openssl req -x509` makes. So a certificate that is in the file is accepted as it is, and that needs a connector of our own.
 
-use crate::TlsPem;
+use crate::{Certificates, Expiry, TlsPem, Trust};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::{Resumption, WantsClientCert, WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
-    CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, InconsistentKeys,
-    RootCertStore, SignatureScheme, StreamOwned,
+    CertificateError, ClientConfig, ClientConnection, ConfigBuilder, DigitallySignedStruct,
+    InconsistentKeys, RootCertStore, SignatureScheme, StreamOwned,
 };
 use std::fmt;
 use std::io::{Read, Write};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use ureq::Error;
 use ureq::unversioned::transport::{
     Buffers, ConnectionDetails, Connector, Either, LazyBuffers, NextTimeout, Transport,
@@ -27,17 +27,35 @@ use ureq::unversioned::transport::{
 pub(crate) struct CaFileConnector(Arc<ClientConfig>);
 
 impl CaFileConnector {
-    pub(crate) fn load(file: &str) -> Result<CaFileConnector, String> {
-        let unusable = |error: &dyn fmt::Display| format!("{file} cannot be used: {error}");
-        let listed = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
-        let listed: Vec<CertificateDer<'static>> = listed.map_err(|error| unusable(&error))?;
-        CaFileConnector::new(ListedCertificate::Pinned, listed, None)
-            .map_err(|error| unusable(&error))
+    /// Every connection makes a full handshake, and leaves the certificate's expiry in `seen`.
+    pub(crate) fn of_check(trust: Trust<'_>, seen: SeenExpiry) -> Result<CaFileConnector, String> {
+        let (rule, listed, source) = match trust {
+            Trust::File(file) => {
+                let listed = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
+                let listed = listed.map_err(|error| format!("{file} cannot be used: {error}"))?;
+                (Some(ListedCertificate::Pinned), listed, file)
+            }
+            Trust::System => {
+                let listed = rustls_native_certs::load_native_certs().certs;
+                (Some(ListedCertificate::Checked), listed, "the system's store of certificates")
+            }
+            Trust::Any => (None, Vec::new(), "TLS"),
+        };
+        let unusable = |error| format!("{source} cannot be used: {error}");
+
+        let authorities = Certificates::from_der(&listed);
+        let verifier = rule.map(|rule| ListedOrSigned::new(rule, listed));
+        let verifier = verifier.transpose().map_err(unusable)?;
+        let config = config_with(Arc::new(ExpiryReader { verifier, authorities, seen }));
+        let mut config = config.map_err(unusable)?.with_no_client_auth();
+        // A resumed session would hide that the certificate has expired, or has been renewed.
+        config.resumption = Resumption::disabled();
+        Ok(CaFileConnector(config.into()))
     }
 
     pub(crate) fn of_system() -> Result<CaFileConnector, String> {
         let listed = rustls_native_certs::load_native_certs().certs;
-        CaFileConnector::new(ListedCertificate::Checked, listed, None)
+        CaFileConnector::new(listed, None)
             .map_err(|error| format!("the system's store of certificates cannot be used: {error}"))
     }
 
@@ -65,31 +83,22 @@ impl CaFileConnector {
             )),
             None => None,
         };
-        CaFileConnector::new(ListedCertificate::Checked, listed, identity)
+        CaFileConnector::new(listed, identity)
     }
 
     fn new(
-        rule: ListedCertificate,
         listed: Vec<CertificateDer<'static>>,
         identity: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
     ) -> Result<CaFileConnector, String> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(listed.iter().cloned());
-        let provider = crate::provider();
-        let signed = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
-        let signed = signed.build().map_err(|_| "it contains no PEM certificate")?;
-        let config = ClientConfig::builder_with_provider(provider.clone())
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(ListedOrSigned { rule, listed, signed }));
+        let config =
+            config_with(Arc::new(ListedOrSigned::new(ListedCertificate::Checked, listed)?))?;
         let config = match identity {
             Some((chain, key)) => {
                 let unusable =
                     |error| format!("the certificate and its key cannot be used: {error}");
                 let own = CertifiedKey::new(
                     chain,
-                    provider.key_provider.load_private_key(key).map_err(unusable)?,
+                    crate::provider().key_provider.load_private_key(key).map_err(unusable)?,
                 );
                 // rustls cannot parse a certificate of version 1, as `openssl x509 -req` makes it. Servers accept those.
                 if let Err(error @ rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) =
@@ -103,6 +112,14 @@ impl CaFileConnector {
         };
         Ok(CaFileConnector(config.into()))
     }
+}
+
+fn config_with(
+    verifier: Arc<dyn ServerCertVerifier>,
+) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, String> {
+    let config = ClientConfig::builder_with_provider(crate::provider());
+    let config = config.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
+    Ok(config.dangerous().with_custom_certificate_verifier(verifier))
 }
 
 impl<In: Transport> Connector<In> for CaFileConnector {
@@ -182,6 +199,16 @@ struct ListedOrSigned {
     signed: Arc<WebPkiServerVerifier>,
 }
 
+impl ListedOrSigned {
+    fn new(rule: ListedCertificate, listed: Vec<CertificateDer<'static>>) -> Result<Self, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(listed.iter().cloned());
+        let signed = WebPkiServerVerifier::builder_with_provider(roots.into(), crate::provider());
+        let signed = signed.build().map_err(|_| "it contains no PEM certificate")?;
+        Ok(ListedOrSigned { rule, listed, signed })
+    }
+}
+
 impl ServerCertVerifier for ListedOrSigned {
     fn verify_server_cert(
         &self,
@@ -225,5 +252,70 @@ impl ServerCertVerifier for ListedOrSigned {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.signed.supported_verify_schemes()
+    }
+}
+
+/// The expiry of the certificate in the last handshake.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SeenExpiry(Arc<Mutex<Option<Expiry>>>);
+
+impl SeenExpiry {
+    pub(crate) fn replace(&self, expiry: Option<Expiry>) -> Option<Expiry> {
+        std::mem::replace(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner), expiry)
+    }
+}
+
+/// Notes when the server's certificate expires, whether or not it is accepted.
+#[derive(Debug)]
+struct ExpiryReader {
+    /// `None` accepts any server.
+    verifier: Option<ListedOrSigned>,
+    authorities: Certificates,
+    seen: SeenExpiry,
+}
+
+impl ServerCertVerifier for ExpiryReader {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let sent = Certificates::from_der(std::iter::once(own).chain(chain));
+        self.seen.replace(sent.chain_expiry(&[&self.authorities]));
+        match &self.verifier {
+            Some(verifier) => verifier.verify_server_cert(own, chain, name, ocsp, now),
+            None => Ok(ServerCertVerified::assertion()),
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        match &self.verifier {
+            Some(verifier) => verifier.verify_tls12_signature(message, certificate, signature),
+            None => Ok(HandshakeSignatureValid::assertion()),
+        }
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        match &self.verifier {
+            Some(verifier) => verifier.verify_tls13_signature(message, certificate, signature),
+            None => Ok(HandshakeSignatureValid::assertion()),
+        }
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        crate::provider().signature_verification_algorithms.supported_schemes()
     }
 }

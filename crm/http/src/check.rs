@@ -1,11 +1,12 @@
 //! The client of a health check. It is kept between requests, because loading certificates costs more than a request.
 
-use crate::ca_file::CaFileConnector;
-use crate::{Fixed, INVALID_URL, Response, Uri, config, explain};
+use crate::ca_file::{CaFileConnector, SeenExpiry};
+use crate::{Expiry, Fixed, INVALID_URL, Response, Uri, config, explain, is_https};
+use rustls::CertificateError;
 use std::io::Read;
 use std::net::SocketAddr;
 use std::time::Duration;
-use ureq::unversioned::transport::{Connector, DefaultConnector, TcpConnector};
+use ureq::unversioned::transport::{Connector, TcpConnector};
 use ureq::{Agent, Error};
 
 /// How much of a body is read.
@@ -25,6 +26,7 @@ pub enum Trust<'a> {
 #[derive(Debug)]
 pub enum CheckError {
     TimedOut,
+    CertificateExpired,
     Io(std::io::Error),
     /// The server does not speak HTTP or TLS properly.
     Protocol(String),
@@ -35,6 +37,7 @@ pub enum CheckError {
 pub struct CheckClient {
     agent: Agent,
     url: Uri,
+    seen: SeenExpiry,
 }
 
 impl CheckClient {
@@ -47,21 +50,23 @@ impl CheckClient {
         timeout: Duration,
     ) -> Result<CheckClient, String> {
         let url: Uri = url.parse().map_err(|_| INVALID_URL)?;
-        let config = config(&url, matches!(trust, Trust::System), timeout)
+        let config = config(&url, false, timeout)
             .proxy(None)
             .max_idle_connections(0)
             .input_buffer_size(BUFFER_BYTES)
             .output_buffer_size(BUFFER_BYTES / 4)
             .build();
-        let agent = match trust {
-            Trust::File(file) => {
-                let connector = ().chain(TcpConnector::default());
-                let connector = connector.chain(CaFileConnector::load(file)?);
-                Agent::with_parts(config, connector, Fixed(address))
-            }
-            _ => Agent::with_parts(config, DefaultConnector::new(), Fixed(address)),
-        };
-        Ok(CheckClient { agent, url })
+        let seen = SeenExpiry::default();
+        let trust = if is_https(&url) { trust } else { Trust::Any };
+        let tls = CaFileConnector::of_check(trust, seen.clone())?;
+        let connector = ().chain(TcpConnector::default()).chain(tls);
+        Ok(CheckClient { agent: Agent::with_parts(config, connector, Fixed(address)), url, seen })
+    }
+
+    /// When the certificate expires that the server has presented since the last call.
+    #[must_use]
+    pub fn take_expiry(&self) -> Option<Expiry> {
+        self.seen.replace(None)
     }
 
     /// Returns the response, whatever its status, with the first megabyte of its body.
@@ -78,8 +83,15 @@ impl From<Error> for CheckError {
     fn from(error: Error) -> CheckError {
         match error {
             Error::Timeout(_) => CheckError::TimedOut,
+            Error::Io(error) if is_expiry(&error) => CheckError::CertificateExpired,
             Error::Io(error) => CheckError::Io(error),
             other => CheckError::Protocol(explain(other)),
         }
     }
+}
+
+fn is_expiry(error: &std::io::Error) -> bool {
+    use CertificateError::{Expired, ExpiredContext};
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+    matches!(cause, Some(rustls::Error::InvalidCertificate(Expired | ExpiredContext { .. })))
 }

@@ -8,6 +8,7 @@
 mod api_client;
 mod ca_file;
 mod check;
+mod expiry;
 mod login;
 mod name_cache;
 mod no_proxy;
@@ -17,6 +18,7 @@ mod tests;
 
 pub use api_client::{ApiClient, ApiError, TlsPem};
 pub use check::{CheckClient, CheckError, Trust};
+pub use expiry::{Certificates, Expiry};
 pub use ureq::http::{Request, Response, Uri};
 
 use std::io::Read;

@@ -5,10 +5,10 @@
 //! outlives the daemon.
 
 use crm_collections::SortedMap;
-use crm_http::{CheckClient, CheckError, Trust};
+use crm_http::{CheckClient, CheckError, Expiry, Trust};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -38,6 +38,26 @@ pub struct Target {
 pub struct Answer {
     pub number: u64,
     pub outcome: Outcome,
+    /// `None` if the server has presented no certificate.
+    #[serde(default)]
+    pub certificate: Option<SeenCertificate>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SeenCertificate {
+    /// It is valid for more than two weeks.
+    Lasting,
+    /// The fields are those of [`Expiry`].
+    Expiring { at: u64, is_of_issuer: bool },
+}
+
+impl From<Expiry> for SeenCertificate {
+    fn from(expiry @ Expiry { at, is_of_issuer }: Expiry) -> SeenCertificate {
+        match expiry.is_near() {
+            true => SeenCertificate::Expiring { at, is_of_issuer },
+            false => SeenCertificate::Lasting,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +68,9 @@ pub enum Outcome {
         has_text: bool,
     },
     TimedOut,
+    CertificateExpired,
+    /// The server has accepted the connection, and closed it without a complete answer.
+    Closed(String),
     Failed(String),
     /// The request could not be made, through no fault of the server.
     NotSent(String),
@@ -73,12 +96,13 @@ fn serve(pool: &Arc<Pool>) -> ! {
         let Ok(Request { number, target }) = serde_json::from_str(&line) else {
             std::process::exit(i32::from(!matches!(read, Ok(0))));
         };
-        let outcome = match pool.keep_one_idle() {
+        let (outcome, certificate) = match pool.keep_one_idle() {
             Ok(()) => pool.send(target),
-            Err(error) => Outcome::NotSent(format!("cannot start a thread: {error}")),
+            Err(error) => (Outcome::NotSent(format!("cannot start a thread: {error}")), None),
         };
         pool.idle.fetch_add(1, Ordering::SeqCst);
-        let answer = serde_json::to_string(&Answer { number, outcome }).unwrap_or_default() + "\n";
+        let answer = Answer { number, outcome, certificate };
+        let answer = serde_json::to_string(&answer).unwrap_or_default() + "\n";
         let mut answers = pool.answers.lock().unwrap_or_else(PoisonError::into_inner);
         if answers.write_all(answer.as_bytes()).is_err() {
             std::process::exit(1);
@@ -97,28 +121,40 @@ impl Pool {
         Ok(())
     }
 
-    fn send(&self, target: Target) -> Outcome {
+    fn send(&self, target: Target) -> (Outcome, Option<SeenCertificate>) {
         let clients = || self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         clients().retain(|_, (made, _)| made.elapsed() < CLIENT_LIFE);
         let kept = clients().remove(&target);
         let new = || target.client().map(|client| (Instant::now(), client));
         let (made, client) = match kept.map_or_else(new, Ok) {
             Ok(client) => client,
-            Err(reason) => return Outcome::NotSent(reason),
+            Err(reason) => return (Outcome::NotSent(reason), None),
         };
-        let response = match client.get() {
+        let (response, certificate) = (client.get(), client.take_expiry().map(Into::into));
+        let response = match response {
             Ok(response) => response,
-            Err(CheckError::TimedOut) => return Outcome::TimedOut,
-            Err(CheckError::Io(error)) if is_local_shortage(&error) => {
-                return Outcome::NotSent(error.to_string());
-            }
-            Err(CheckError::Io(error)) => return Outcome::Failed(error.to_string()),
-            Err(CheckError::Protocol(error)) => return Outcome::Failed(error),
+            Err(error) => return (error.into(), certificate),
         };
         let contains = |text: &String| String::from_utf8_lossy(response.body()).contains(text);
         let has_text = target.expect.as_ref().is_none_or(contains);
         clients().insert(target, (made, client));
-        Outcome::Response { status: response.status().as_u16(), has_text }
+        (Outcome::Response { status: response.status().as_u16(), has_text }, certificate)
+    }
+}
+
+impl From<CheckError> for Outcome {
+    fn from(error: CheckError) -> Outcome {
+        use ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        match error {
+            CheckError::TimedOut => Outcome::TimedOut,
+            CheckError::CertificateExpired => Outcome::CertificateExpired,
+            CheckError::Io(error) => match error.kind() {
+                _ if is_local_shortage(&error) => Outcome::NotSent(error.to_string()),
+                BrokenPipe | ConnectionReset | UnexpectedEof => Outcome::Closed(error.to_string()),
+                _ => Outcome::Failed(error.to_string()),
+            },
+            CheckError::Protocol(error) => Outcome::Failed(error),
+        }
     }
 }
 

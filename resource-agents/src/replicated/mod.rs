@@ -1,9 +1,10 @@
 //! What the built-in agents of replicated databases share.
 //!
-//! `position` serves all of them. The other files carry out the actions of a managed service for a
-//! [`Database`], which ranks its copies by score: MariaDB and Redis.
+//! `position` and `certificates` serve all of them. The other files carry out the actions of a
+//! managed service for a [`Database`], which ranks its copies by score: MariaDB and Redis.
 
 pub(crate) mod actions;
+pub(crate) mod certificates;
 pub(crate) mod fields;
 pub(crate) mod markers;
 pub(crate) mod position;

@@ -21,6 +21,7 @@ mod pgsql_managed_settings;
 mod pgsql_other_slots;
 mod pgsql_pair;
 mod pgsql_programs;
+mod pgsql_read_only;
 mod pgsql_restore_command;
 mod pgsql_role_changes;
 mod pgsql_settings;

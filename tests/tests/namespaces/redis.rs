@@ -1,6 +1,7 @@
 //! The layout docs/layouts/redis.md. Unless a test says so, the servers have no
 //! persistence, so a key survives only if the right one is promoted.
 
+use super::certificates::{is_reported_until_renewed, issue_certificate};
 use super::support::{HEARTBEAT, TWO, WEB, bring_back, holds, patient, pids, say, wait_whole};
 use crm_core::data::replication::Server;
 use crm_tests::namespaces::{Laboratory, Options, in_network_of};
@@ -69,6 +70,17 @@ fn fails_over(lab: &Laboratory, what: &str, node: &str, fault: impl FnOnce()) {
     });
     say(format!("{what}: writable after {:.1?}", begun.elapsed()));
     assert_eq!(ask(lab, WEB, &["get", "kept"]), "yes", "{what}\n{}", lab.logs());
+}
+
+#[test]
+fn a_certificate_of_the_replication_is_named_before_it_expires() {
+    let directory = crm_test_support::TempDir::new();
+    let (expires, at) = (issue_certificate(&directory, "13 days"), directory.path().display());
+    let settings = format!(
+        "tls-port 6380\ntls-replication yes\ntls-cert-file {at}/server.pem\n\
+         tls-key-file {at}/key.pem\ntls-ca-cert-file {at}/ca.pem\n"
+    );
+    is_reported_until_renewed(&pair_with(&settings, ""), &directory, &expires);
 }
 
 #[test]

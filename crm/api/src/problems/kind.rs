@@ -76,6 +76,13 @@ pub enum ProblemKind {
     CheckUnknown { group: GroupId, node: NodeId, resource: ResourceId },
     #[error("the check of service {service} does not pass on {node}")]
     ServiceCheck { service: ServiceId, node: NodeId },
+    /// `finding` names the certificate, and `expires` is a time in RFC 3339.
+    #[error(
+        "{finding} on {} {} at {expires}",
+        names(.nodes, NAMED),
+        if *.has_expired { "expired" } else { "expires" }
+    )]
+    CertificateExpiry { finding: String, nodes: Vec<NodeId>, expires: String, has_expired: bool },
     #[error("{resource} of {group} was repaired {count} times")]
     RepeatedRepairs { group: GroupId, resource: ResourceId, count: u32 },
     #[error("the alert service is not running on node {0}")]

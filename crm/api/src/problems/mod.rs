@@ -6,6 +6,7 @@
 
 mod advice;
 mod alert_service;
+mod certificates;
 mod changes;
 mod checks;
 mod config;
@@ -134,6 +135,7 @@ pub fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     all.extend(needs::problems(seen.status));
     all.extend(changes::problems(seen.status));
     all.extend(checks::problems(seen.status));
+    all.extend(certificates::problems(seen));
     all.extend(membership::problems(seen.status));
     all.extend(nodes::problems(seen));
     all.extend(readiness::problems(seen.status).into_iter().filter(|it| !links::repeats(it, seen)));

@@ -1,6 +1,7 @@
 //! The plain data that nodes store, send to each other and exchange with their shells.
 
 pub mod address_probe;
+pub mod certificate;
 pub mod checks;
 pub mod command;
 pub mod compat;

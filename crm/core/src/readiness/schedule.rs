@@ -6,6 +6,7 @@ use super::moves::MoveChecks;
 use super::same_files::{OtherFiles, send_digests};
 use super::stray::{adapt_to_older_nodes, on_found_running};
 use crate::consensus::View;
+use crate::data::certificate::ExpiringCertificate;
 use crate::data::readiness::{
     Findings, GroupFindings, LinkFinding, NodeFindings, ReadinessFault, ReadinessInput,
     ReadinessOrder, ReadinessReport, Subject, WatchdogFault, compared_files, service_commands,
@@ -45,6 +46,7 @@ pub(crate) struct ReadinessChecks {
     checks: SortedMap<Subject, Check>,
     links: SortedSet<LinkFinding>,
     watchdog_error: Option<String>,
+    certificates: SortedSet<ExpiringCertificate>,
     pub(super) other_files: OtherFiles,
     pub(super) shared_owners: SharedOwners,
     pub(super) moves: MoveChecks,
@@ -161,6 +163,7 @@ impl ReadinessChecks {
             }
             ReadinessInput::Links(links) => self.on_link_findings(links, out),
             ReadinessInput::Watchdog(error) => self.watchdog_error = error,
+            ReadinessInput::Certificates(certificates) => self.certificates = certificates,
         }
         self.review_at = self.review_at.min(view.env.now + REVIEW_SOON);
     }
@@ -335,6 +338,7 @@ impl ReadinessChecks {
                 watchdog: self.watchdog_fault(env, cluster),
                 // A fault counts until a check has passed.
                 setup: last_of_node.map(|last| last.setup.clone()).unwrap_or_default(),
+                certificates: self.certificates.clone(),
             },
             node_checked: node.is_some(),
             groups: groups.collect(),

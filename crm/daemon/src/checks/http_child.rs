@@ -3,10 +3,13 @@
 //!
 //! If the child dies or hangs, the results are unknown, and the next probe starts a new one.
 
+use super::full_proxy::{FullProxy, NoAnswer};
 use crate::agent_program::AGENT_NAME;
 use crate::executor::printable;
 use crate::realtime;
-use crm_agents::health_checks::http::{Answer, Outcome, Request, SUBCOMMAND, Target};
+use crm_agents::health_checks::http::{
+    Answer, Outcome, Request, SUBCOMMAND, SeenCertificate, Target,
+};
 use crm_collections::SortedMap;
 use crm_core::data::checks::{CheckFailure, Health};
 use crm_core::model::HttpProbe;
@@ -29,7 +32,7 @@ const MARGIN: Duration = Duration::from_secs(3);
 /// The shortest time between two starts of the child.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
-type Question = (Target, oneshot::Sender<Outcome>);
+type Question = (Target, oneshot::Sender<Answer>);
 
 #[derive(Debug)]
 pub(super) struct HttpChild {
@@ -44,23 +47,29 @@ impl HttpChild {
         HttpChild { program, questions: RefCell::default(), started: Cell::default() }
     }
 
-    pub(super) async fn probe(&self, probe: &HttpProbe, timeout: Span) -> Health {
+    /// Also returns the certificate, if the server has presented one.
+    pub(super) async fn probe(
+        &self,
+        probe: &HttpProbe,
+        timeout: Span,
+        full_proxy: &FullProxy,
+    ) -> (Health, Option<SeenCertificate>) {
         let HttpProbe { url, address, expect, tls_verify, ca_file, status: _ } = probe.clone();
         let limit = Duration::from_micros(timeout.as_micros());
         let target = Target { url, address, expect, tls_verify, ca_file, timeout: limit };
-        Health::Failing(match self.ask(target).await.unwrap_or_else(Outcome::NotSent) {
-            Outcome::Response { status, .. } if !probe.accepts(status) => {
-                CheckFailure::HttpStatus { status }
-            }
-            Outcome::Response { has_text: false, .. } => CheckFailure::TextMissing,
-            Outcome::Response { .. } => return Health::Passing,
-            Outcome::TimedOut => CheckFailure::TimedOut { after: timeout },
-            Outcome::Failed(error) => CheckFailure::Connection { error: one_line(&error) },
-            Outcome::NotSent(reason) => return Health::Unknown { reason: one_line(&reason) },
-        })
+        let (outcome, certificate) = match self.ask(target).await {
+            Ok(answer) => (answer.outcome, answer.certificate),
+            Err(reason) => (Outcome::NotSent(reason), None),
+        };
+        let no_answer = match outcome {
+            Outcome::TimedOut => Some(NoAnswer::TimedOut),
+            Outcome::Closed(_) => Some(NoAnswer::Closed),
+            _ => None,
+        };
+        (full_proxy.review(address, judge(probe, timeout, outcome), no_answer).await, certificate)
     }
 
-    async fn ask(&self, target: Target) -> Result<Outcome, String> {
+    async fn ask(&self, target: Target) -> Result<Answer, String> {
         const ENDED: &str = "the process that sends HTTP checks has ended";
         let ((answer, answered), limit) = (oneshot::channel(), target.timeout + MARGIN);
         if self.questions.borrow().as_ref().is_none_or(mpsc::UnboundedSender::is_closed) {
@@ -83,6 +92,22 @@ impl HttpChild {
         };
         answer.map_err(|_| ENDED.to_owned())
     }
+}
+
+fn judge(probe: &HttpProbe, timeout: Span, outcome: Outcome) -> Health {
+    Health::Failing(match outcome {
+        Outcome::Response { status, .. } if !probe.accepts(status) => {
+            CheckFailure::HttpStatus { status }
+        }
+        Outcome::Response { has_text: false, .. } => CheckFailure::TextMissing,
+        Outcome::Response { .. } => return Health::Passing,
+        Outcome::TimedOut => CheckFailure::TimedOut { after: timeout },
+        Outcome::CertificateExpired => CheckFailure::CertificateExpired,
+        Outcome::Closed(error) | Outcome::Failed(error) => {
+            CheckFailure::Connection { error: one_line(&error) }
+        }
+        Outcome::NotSent(reason) => return Health::Unknown { reason: one_line(&reason) },
+    })
 }
 
 /// The reaper collects the child when it has exited.
@@ -130,9 +155,9 @@ async fn converse(
             },
             line = lines.next_line() => {
                 let answer = line.ok().flatten().and_then(|line| serde_json::from_str(&line).ok());
-                let Some(Answer { number, outcome }) = answer else { break };
-                if let Some(answer) = open.remove(&number) {
-                    let _ = answer.send(outcome);
+                let Some(answer @ Answer { number, .. }) = answer else { break };
+                if let Some(asker) = open.remove(&number) {
+                    let _ = asker.send(answer);
                 }
             }
         }

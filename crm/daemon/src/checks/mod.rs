@@ -3,9 +3,13 @@
 //! Each check is a task on the thread that runs agents. A check whose verdict stays the same never
 //! wakes the event loop.
 
+mod certificates;
+mod full_proxy;
 mod http_child;
 mod network;
 
+use self::certificates::ExpiringCertificates;
+use self::full_proxy::FullProxy;
 use self::http_child::HttpChild;
 use crate::executor::{CallContext, CheckCommand, cancellation};
 use crm_collections::SortedMap;
@@ -36,6 +40,7 @@ pub(crate) struct Checks {
     http: Weak<HttpChild>,
     /// The addresses that a planned move holds back.
     drained: Rc<RefCell<Vec<IpAddr>>>,
+    certificates: Rc<ExpiringCertificates>,
 }
 
 #[derive(Debug)]
@@ -47,7 +52,8 @@ struct TaskHandle {
 
 impl Checks {
     pub(crate) fn new(context: Rc<CallContext>) -> Checks {
-        Checks { context, running: SortedMap::new(), http: Weak::new(), drained: Rc::default() }
+        let (running, http, drained, certificates) = Default::default();
+        Checks { context, running, http, drained, certificates }
     }
 
     pub(crate) fn note_drained(&self, addresses: &[String]) {
@@ -61,6 +67,7 @@ impl Checks {
         let (context, check) = (self.context.clone(), order.check.clone());
         let (timeout, drained) = (check.timeout, self.drained.clone());
         let http = matches!(check.probe, Probe::Http(_)).then(|| self.http_child());
+        let (certificates, full_proxy) = (self.certificates.clone(), FullProxy::default());
         tokio::task::spawn_local(async move {
             let task = Task { context: &context, order: &order, drained, stopped, requests };
             match (&check.probe, http) {
@@ -69,11 +76,21 @@ impl Checks {
                     task.repeat(async |stopped| command.run(stopped).await).await;
                 }
                 (Probe::Http(probe), Some(child)) => {
-                    task.repeat_until_stopped(async || child.probe(probe, timeout).await).await;
+                    let report = |news: Option<Input>| {
+                        news.into_iter().for_each(|input| context.to_loop.input(input));
+                    };
+                    let probe = async || {
+                        let (result, seen) = child.probe(probe, timeout, &full_proxy).await;
+                        report(seen.and_then(|seen| certificates.note(&order, seen)));
+                        result
+                    };
+                    task.repeat_until_stopped(probe).await;
+                    report(certificates.forget(order.run));
                 }
                 (Probe::Http(_), None) => {}
                 (Probe::Tcp { address }, _) => {
-                    task.repeat_until_stopped(async || network::tcp(*address, timeout).await).await;
+                    let probe = async || network::tcp(*address, timeout, &full_proxy).await;
+                    task.repeat_until_stopped(probe).await;
                 }
                 (Probe::Ping { addresses }, _) => {
                     task.repeat_until_stopped(async || network::ping(addresses, timeout).await)
@@ -116,14 +133,16 @@ pub(crate) async fn try_once(
     let run = CheckRun(RUNS.fetch_sub(1, Ordering::Relaxed));
     let order = CheckOrder { run, subject, check: check.clone(), starting: false };
 
+    let full_proxy = FullProxy::default();
     let mut probe = async || match &check.probe {
         Probe::Command { command, user } => {
             CheckCommand::new(context, &order, command, user.as_deref()).run(cancelled).await
         }
-        Probe::Http(probe) => Some(
-            HttpChild::new(context.paths.agent_program.clone()).probe(probe, check.timeout).await,
-        ),
-        Probe::Tcp { address } => Some(network::tcp(*address, check.timeout).await),
+        Probe::Http(probe) => {
+            let child = HttpChild::new(context.paths.agent_program.clone());
+            Some(child.probe(probe, check.timeout, &full_proxy).await.0)
+        }
+        Probe::Tcp { address } => Some(network::tcp(*address, check.timeout, &full_proxy).await),
         Probe::Ping { addresses } => Some(network::ping(addresses, check.timeout).await),
     };
     match probe().await? {

@@ -1,5 +1,6 @@
-//! The probes `tcp` and `ping`. They start no process and never block.
+//! The probes `tcp` and `ping`. They start no process and never block their thread.
 
+use super::full_proxy::{FullProxy, NoAnswer};
 use crate::system::icmp::{self, PingError};
 use crm_agents::health_checks::http::is_local_shortage;
 use crm_core::data::checks::{CheckFailure, Health};
@@ -11,9 +12,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-pub(super) async fn tcp(address: SocketAddr, timeout: Span) -> Health {
+pub(super) async fn tcp(address: SocketAddr, timeout: Span, full_proxy: &FullProxy) -> Health {
     let limit = Duration::from_micros(timeout.as_micros());
-    match tokio::time::timeout(limit, TcpStream::connect(address)).await {
+    let connection = tokio::time::timeout(limit, TcpStream::connect(address)).await;
+    let no_answer = connection.is_err().then_some(NoAnswer::TimedOut);
+    let result = match connection {
         // A connection to a free local port can connect to itself (TCP simultaneous open).
         Ok(Ok(stream)) if stream.local_addr().is_ok_and(|own| own == address) => {
             failed(&ErrorKind::ConnectionRefused.into())
@@ -21,7 +24,8 @@ pub(super) async fn tcp(address: SocketAddr, timeout: Span) -> Health {
         Ok(Ok(_)) => Health::Passing,
         Ok(Err(error)) => failed(&error),
         Err(_) => Health::Failing(CheckFailure::TimedOut { after: timeout }),
-    }
+    };
+    full_proxy.review(address, result, no_answer).await
 }
 
 /// Passes as soon as one address answers, and fails only if every one was tried.

@@ -2,12 +2,14 @@
 
 use super::data::side_directory::SideDirectory;
 use super::health::disk_health::{self, Disk};
-use super::health::{cancelled_waits, client_addresses, commit_waits, failed_login, slot_space};
+use super::health::{
+    cancelled_waits, client_addresses, commit_waits, failed_login, read_only, slot_space,
+};
 use super::queries::client::{Answer, Connection};
 use super::queries::server_state::{Position, QUERY, ServerState, WRITE};
 use super::queries::session::Session;
 use super::replication::{
-    login_fault, other_slots, replica_report, restore_command, standby_limits, sync,
+    login_fault, other_slots, replica_report, restore_command, standby_limits, sync, tls,
 };
 use super::server::process_titles::{is_connecting, recovers};
 use super::server::servers::{self, Found};
@@ -138,6 +140,7 @@ fn tend_standby(session: &Session<'_>, facts: &ServerState) {
     if !is_managed(session.call) {
         return;
     }
+    tls::report_expiry(session);
     let mut risks = other_slots::tend_standby(session, facts.primary.is_some());
     risks.extend(programs::check_for_service(session.instance).err().map(|failure| failure.reason));
     if !risks.is_empty() {
@@ -221,7 +224,11 @@ fn check_primary(
             }
             warnings.extend(client_addresses::report(call, instance));
             replica_report::report_fork(call, instance, facts.timeline);
+            warnings.extend(read_only::warning(&session));
             warnings.extend(connection_limit_warning(&session));
+            if is_managed(call) {
+                tls::report_expiry(&session);
+            }
             if !instance.peers.is_empty() {
                 warnings.extend(slot_space::guard(&session));
             }

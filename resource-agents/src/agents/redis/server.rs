@@ -9,6 +9,7 @@ use super::config_file::ConfigFile;
 use super::{Instance, data_position, replication, start, stop};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure, Outcome};
+use crate::replicated::certificates::CertificateFiles;
 use crate::replicated::fields::Fields;
 use crate::replicated::markers::Marker;
 use crate::replicated::{Database, Files, QueryError, State, read_password};
@@ -52,6 +53,19 @@ impl<'a> Server<'a> {
 
     pub(super) fn data_directory(&self) -> PathBuf {
         self.run_directory().join(self.config.path("dir").unwrap_or_default())
+    }
+
+    fn report_certificates(&self) {
+        let uses_tls = self.config.is("tls-replication", "yes")
+            || self.config.number::<u16>("tls-port").is_some_and(|port| port > 0);
+        let Some(owner) = self.owner().ok().filter(|_| uses_tls) else { return };
+        let path = |name: &&str| Some(self.data_directory().join(self.config.path(name)?));
+        let paths = |names: &[&str]| names.iter().filter_map(path).collect();
+        let files = CertificateFiles {
+            own: paths(&["tls-cert-file", "tls-client-cert-file"]),
+            authorities: paths(&["tls-ca-cert-file"]),
+        };
+        files.report_expiry(&self.call.channel, owner);
     }
 
     /// Instances may share their data directory, so a server is known by its socket or pid file.
@@ -142,6 +156,7 @@ impl Database for Server<'_> {
 
     fn check(&self, deadline: Deadline) -> Result<State, QueryError> {
         let (mut client, info) = self.connect(deadline)?;
+        self.report_certificates();
         if self.call.context.roles.primary.is_some() {
             let position = data_position::current(self, &mut client, &info)?;
             position.into_iter().for_each(|it| self.call.channel.attribute("data_position", it));

@@ -1,6 +1,7 @@
 //! The layout docs/layouts/mariadb.md, with a client that knows only the address.
 
 mod built_in;
+mod certificate;
 mod ocf_name;
 
 use super::support::{Agent, HEARTBEAT, TWO, WEB, holds, patient, pids, say, wait_whole};

@@ -47,6 +47,8 @@ pub enum CheckFailure {
     },
     /// The body lacks the text of `expect`.
     TextMissing,
+    /// Waiting does not cure this failure. It stays on its node: see [`Health::for_report`].
+    CertificateExpired,
 }
 
 /// A resource whose check fails or cannot be run.
@@ -66,6 +68,16 @@ impl Health {
     #[must_use]
     pub fn is_failing(&self) -> bool {
         matches!(self, Health::Failing(_))
+    }
+
+    /// The verdict in the terms that nodes of all releases understand.
+    pub(crate) fn for_report(&self) -> Health {
+        match self {
+            Health::Failing(failure @ CheckFailure::CertificateExpired) => {
+                Health::Failing(CheckFailure::Connection { error: failure.to_string() })
+            }
+            other => other.clone(),
+        }
     }
 }
 
@@ -93,6 +105,7 @@ impl fmt::Display for CheckFailure {
             CheckFailure::Connection { error } => f.write_str(error),
             CheckFailure::HttpStatus { status } => write!(f, "HTTP status {status}"),
             CheckFailure::TextMissing => f.write_str("the response lacks the expected text"),
+            CheckFailure::CertificateExpired => f.write_str("the server's certificate has expired"),
         }
     }
 }

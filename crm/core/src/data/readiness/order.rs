@@ -2,6 +2,7 @@
 
 use super::resource_order::{ResourceOrder, resource_orders};
 use super::{FileDigests, LinkFinding, ReadinessFault, SetupFault};
+use crate::data::certificate::ExpiringCertificate;
 use crate::data::operation::{DataFacts, RoleOrder};
 use crate::model::{Check, Cluster, Group, Resource};
 use crate::types::id::{GroupId, NodeId, ResourceId};
@@ -85,6 +86,8 @@ pub enum ReadinessInput {
     Links(SortedSet<LinkFinding>),
     /// Why this node's watchdog cannot be armed or fed. `None`: that fault has ended.
     Watchdog(Option<String>),
+    /// All certificates of this node's health checks that expire soon.
+    Certificates(SortedSet<ExpiringCertificate>),
 }
 
 impl ReadinessOrder {

@@ -3,6 +3,7 @@
 //! The enums travel in packets: append new variants, and never change the fields of one.
 //! `thiserror` only derives `Display` here.
 
+use crate::data::certificate::ExpiringCertificate;
 use crate::types::id::{Digest, GroupId, NodeId, ResourceId};
 use crate::types::time::Span;
 use crm_collections::{SortedMap, SortedSet};
@@ -164,6 +165,8 @@ pub struct NodeFindings {
     /// Faults in the set-up of the node's fencing and of its own groups. These do not make the node
     /// unfit either.
     pub setup: Vec<SetupFault>,
+    /// The certificates that the node's `https` checks have seen, if they expire soon.
+    pub certificates: SortedSet<ExpiringCertificate>,
 }
 
 /// A node's findings about one group that it does not own.

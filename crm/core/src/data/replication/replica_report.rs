@@ -4,6 +4,7 @@
 use super::progress::{LogPoint, Rollback};
 use super::settings_report::SettingsReport;
 use super::{PRIMARY, STANDBY};
+use crate::data::certificate::{self, ExpiringCertificate};
 use crate::data::operation::{OpOutcome, OpResult};
 use crate::model::Service;
 use crate::types::id::{NodeId, Stamp};
@@ -117,6 +118,8 @@ pub struct CopyReport {
     pub data_position: Option<u64>,
     /// A text that replaces the recorded one, because that no longer describes the primary's log.
     pub republished: Option<String>,
+    /// The server's certificate that expires first, if that is soon.
+    pub certificate: Option<ExpiringCertificate>,
 }
 
 /// The primary's report about one standby.
@@ -192,6 +195,7 @@ impl CopyReport {
             published: published(result),
             data_position: number("data_position"),
             republished: text("republished").filter(|it| it.len() <= PUBLISHED_MAX).map(Into::into),
+            certificate: text(certificate::ATTRIBUTE).and_then(ExpiringCertificate::parse),
             settings: SettingsReport::read(&result.attributes),
             ..CopyReport::default()
         }

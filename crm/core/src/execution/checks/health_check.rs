@@ -3,7 +3,7 @@
 //!
 //! A start is complete when the check has passed once. Until then nothing that follows the resource
 //! starts, and failures are expected. A check that cannot be run holds nothing up and fails
-//! nothing.
+//! nothing. Nor does a start wait for an expired certificate, because time does not cure that.
 //!
 //! If the check fails after a fresh start and no other node is left to try, the cause is probably
 //! elsewhere, as in a back end. The resource is then *tolerated*: reported, and left running.
@@ -230,7 +230,9 @@ impl GroupState {
         resource.review_tolerance(now, self.alternative);
         let Some((_, check)) = &resource.check.running else { return };
         resource.check.releases_addresses |= may_release;
-        if resource.check.deadline().is_some_and(|by| now < by) {
+        let has_expired =
+            resource.check.health == Health::Failing(CheckFailure::CertificateExpired);
+        if resource.check.deadline().is_some_and(|by| now < by) && !has_expired {
             return;
         }
         resource.check.grace_until = None;
@@ -240,7 +242,7 @@ impl GroupState {
             return;
         }
         let (id, probe, limit) = (resource.spec.id.clone(), &check.probe, resource.spec.timeouts);
-        let reason = truncate_line(&match was_starting {
+        let reason = truncate_line(&match was_starting && !has_expired {
             true => format!(
                 "the check of {id} ({probe}) did not pass within {} of the start: {failure}",
                 limit.start
@@ -250,7 +252,9 @@ impl GroupState {
         resource.set(ResourcePhase::Failed, Some(reason.clone()));
         let moves = matches!(resource.spec.on_fail, OnFail::Restart | OnFail::Move);
         resource.check.caused_failure = true;
-        if moves && resource.check.is_unproven {
+        // A managed service would pass its primary from node to node until the renewal.
+        let stays = resource.check.is_unproven || (has_expired && resource.spec.options.is_managed);
+        if moves && stays {
             resource.response = FailureResponse::Tolerate;
         } else if was_starting && moves && self.alternative != Alternative::Available {
             resource.response = FailureResponse::Tolerate;
@@ -339,7 +343,10 @@ impl GroupState {
             |is_it: fn(&Health) -> bool| self.resources.iter().find(|it| is_it(&it.check.health));
         let found = first(Health::is_failing)
             .or_else(|| first(|it| matches!(it, Health::Unknown { .. })))?;
-        Some(CheckFault { resource: found.spec.id.clone(), health: found.check.health.clone() })
+        Some(CheckFault {
+            resource: found.spec.id.clone(),
+            health: found.check.health.for_report(),
+        })
     }
 
     /// The least favourable verdict of the group's checks. A group without checks passes.

@@ -1,7 +1,7 @@
 //! The `check` of a resource. Checks are numbered in the order in which they begin.
 
 use super::script::{Bench, check};
-use crate::data::checks::Health;
+use crate::data::checks::{CheckFailure, Health};
 use crate::data::packet::FailureKind;
 use crate::execution::Alternative;
 
@@ -163,4 +163,19 @@ fn a_check_that_fails_during_a_restart_by_another_program_does_not_count() {
          +1s => b status
          b status done => uncheck 2, check 3 [running]",
     );
+}
+
+#[test]
+fn an_expired_certificate_holds_no_start_up() {
+    let mut bench = starting("b");
+    bench.executor.set_alternative(&"g".into(), Alternative::NotNow);
+    bench.check(
+        "check 1 expired => !resource-failed, c start
+         c start done => !group-running [running]",
+    );
+    assert!(matches!(fault(&bench), Some(Health::Failing(CheckFailure::Connection { .. }))));
+    bench.check("check 1 passes => b status\n b status done => !resource-recovered");
+
+    // Another node may have a renewed certificate.
+    starting("b").check("check 1 expired => !start-failed, b stop, uncheck 1, !group-stopping");
 }

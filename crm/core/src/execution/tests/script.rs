@@ -142,6 +142,7 @@ impl Bench {
                 let health = match *verdict {
                     "passes" => Health::Passing,
                     "fails" => Health::Failing(CheckFailure::HttpStatus { status: 503 }),
+                    "expired" => Health::Failing(CheckFailure::CertificateExpired),
                     _ => Health::Unknown { reason: "no script".into() },
                 };
                 self.executor.handle(now, ExecuteInput::Checked { run, health });

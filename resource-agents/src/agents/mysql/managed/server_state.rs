@@ -14,7 +14,7 @@ use crate::replicated::position::Position;
 const QUERY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', \
     'read_only', 'innodb_read_only', 'log_bin_index', 'gtid_binlog_state', 'gtid_slave_pos', \
     'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', \
-    'rpl_semi_sync_slave_enabled'); \
+    'rpl_semi_sync_slave_enabled', 'ssl_cert', 'ssl_ca'); \
     SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Binlog_snapshot|Rpl_semi_sync_master)'; \
     SELECT COUNT(*) AS blocked FROM information_schema.PROCESSLIST \
     WHERE TIME > 5 AND STATE RLIKE 'free space|(backup|commit|global read) lock'; \

@@ -1,5 +1,6 @@
 //! Checks a running server: its role, its data position and its replication.
 
+use std::path::Path;
 use std::time::Duration;
 
 use super::gtids::Gtids;
@@ -11,8 +12,10 @@ use super::side_directory::SideDirectory;
 use super::{Server, lost_writes, semi_sync, switchover};
 use crate::agents::mysql::planned_move;
 use crate::contract::deadline::Deadline;
+use crate::replicated::certificates::CertificateFiles;
 use crate::replicated::markers::Marker;
 use crate::replicated::{QueryError, Replication, SILENCE, State};
+use crate::supervised::user::User;
 
 /// The transactions that a replica must have before it counts. Stopping its replication, or the
 /// server, discards the relay log, and so commits that the primary has already acknowledged.
@@ -30,6 +33,7 @@ pub(super) fn check(server: &Server<'_>, deadline: Deadline) -> Result<State, Qu
     let side = server.side().map_err(|failure| QueryError::Failed(failure.reason))?;
     state.log().iter().for_each(|log| log.remember(call));
     planned_move::restore_if_abandoned(call, &server.instance);
+    report_certificates(server, &state);
 
     let promotion = call.context.roles.published.clone().map(Promotion);
     if state.is_writable() {
@@ -54,6 +58,20 @@ pub(super) fn check(server: &Server<'_>, deadline: Deadline) -> Result<State, Qu
         }
         _ => State::Detached,
     })
+}
+
+/// Covers the server's own files, and those with which it connects to a primary.
+fn report_certificates(server: &Server<'_>, state: &ServerState) {
+    let paths = |kind: &str| {
+        let of_server = Some(state.0.text(&format!("ssl_{kind}"))).filter(|path| !path.is_empty());
+        let of_replica = server.tls.iter().filter(|(option, _)| *option == kind);
+        let all = of_replica.map(|(_, path)| path.as_path()).chain(of_server.map(Path::new));
+        all.map(|path| server.instance.datadir.join(path)).collect()
+    };
+    if let Ok(user) = User::find(&server.instance.user) {
+        let files = CertificateFiles { own: paths("cert"), authorities: paths("ca") };
+        files.report_expiry(&server.call.channel, &user.credentials);
+    }
 }
 
 fn check_primary(

@@ -5,4 +5,5 @@ pub(super) mod client_addresses;
 pub(super) mod commit_waits;
 pub(super) mod disk_health;
 pub(super) mod failed_login;
+pub(super) mod read_only;
 pub(super) mod slot_space;

@@ -58,12 +58,13 @@ impl Connection {
     ) -> Answer {
         let given = deadline.remaining().as_secs_f32();
         let hangs = || Answer::Hangs(format!("it did not answer within {given:.1} s"));
+        let writable = format!("SET {}", programs::WRITABLE);
         let mut interruption = String::new();
         for _ in 0..ATTEMPTS {
             let (mut psql, first) = match self.0.take() {
-                Some(psql) => (psql, None),
+                Some(psql) => (psql, Vec::new()),
                 None => match connect(instance, asked, deadline) {
-                    Ok(Some(psql)) => (psql, Some(IN_ENGLISH)),
+                    Ok(Some(psql)) => (psql, vec![writable.as_str(), IN_ENGLISH]),
                     Ok(None) => return hangs(),
                     Err(answer) => return answer,
                 },
@@ -136,7 +137,7 @@ fn connect(
     let mut command = endpoint.client(instance, "psql").map_err(failed)?;
     // A statement that waits for a lock is rejected in time, or it would look like a server that hangs.
     let lock_timeout = (deadline.remaining() / 2).as_millis().min(i32::MAX.unsigned_abs().into());
-    let options = programs::catalog_session_options(instance);
+    let options = programs::status_session_options(instance);
     command.env("PGOPTIONS", format!("{options} -c lock_timeout={lock_timeout}"));
     let mut psql = Psql::start(&mut command).map_err(cannot_run)?;
     // `psql` reads its input only after the login.

@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use crate::agents::pgsql::queries::session::Session;
 use crate::contract::{Failure, Parameters};
 use crate::metadata::{Kind, Parameter};
+use crate::replicated::certificates::CertificateFiles;
 
 /// The parameters that name files. Each has the name of libpq's option.
 pub(crate) const FILES: [&str; 4] = ["sslrootcert", "sslcrl", "sslcert", "sslkey"];
@@ -73,4 +75,25 @@ pub(crate) fn options(parameters: &Parameters) -> Result<Vec<(&'static str, Stri
         }
     };
     Err(Failure::configured(fault))
+}
+
+/// Reports a certificate that expires soon: of the server, or of its connections to other nodes.
+pub(crate) fn report_expiry(session: &Session<'_>) {
+    const SERVER_FILES: &str = "SELECT current_setting('ssl_cert_file'), \
+        current_setting('ssl_ca_file') WHERE current_setting('ssl')::bool";
+    let instance = session.instance;
+    let Ok(owner) = instance.owner() else { return };
+    let row = session.ask(&[SERVER_FILES]).unwrap_or_default();
+    let (certificate, authority) = row.split_once('|').unwrap_or_default();
+
+    let paths = |of_server: &str, option: &str| {
+        let of_client = instance.tls.iter().filter(|(name, _)| *name == option);
+        let all = of_client.map(|(_, path)| path.as_str()).chain([of_server]);
+        all.filter(|path| !path.is_empty()).map(|path| instance.datadir.join(path)).collect()
+    };
+    let files = CertificateFiles {
+        own: paths(certificate, "sslcert"),
+        authorities: paths(authority, "sslrootcert"),
+    };
+    files.report_expiry(&session.call.channel, &owner.credentials);
 }

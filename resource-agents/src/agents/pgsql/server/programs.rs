@@ -60,6 +60,13 @@ pub(crate) fn catalog_session_options(instance: &Instance) -> String {
     session_options(instance) + " -c search_path=pg_catalog"
 }
 
+/// The same without [`WRITABLE`], for a session that sets that itself, and so can see the default.
+pub(crate) fn status_session_options(instance: &Instance) -> String {
+    catalog_session_options(instance).replace(&format!("-c {WRITABLE} "), "")
+}
+
+pub(crate) const WRITABLE: &str = "default_transaction_read_only=off";
+
 /// What the agent's sessions need, whatever the defaults of the server, the database or the role are.
 pub(crate) fn session_options(instance: &Instance) -> String {
     session_options_of(version(&instance.datadir).as_deref())
@@ -75,7 +82,7 @@ pub(crate) fn session_options_of(version: Option<&str>) -> String {
 /// Each with the first version that has it; 0 for all versions.
 const SESSION_SETTINGS: [(u32, &str); 11] = [
     (0, "default_transaction_isolation=read\\ committed"),
-    (0, "default_transaction_read_only=off"),
+    (0, WRITABLE),
     (0, "statement_timeout=0"),
     (0, "lock_timeout=0"),
     (0, "idle_in_transaction_session_timeout=0"),

@@ -1,0 +1,26 @@
+//! Certificates that expire soon. The shell and the agents decide what is soon, because the core
+//! has no calendar. No decision depends on these reports.
+
+use serde::{Deserialize, Serialize};
+
+/// The attribute of a managed service's `status`: `SECONDS_SINCE_1970 DESCRIPTION`.
+pub(crate) const ATTRIBUTE: &str = "certificate_expires";
+
+/// A certificate that expires within two weeks, or has expired.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ExpiringCertificate {
+    /// In seconds since 1970.
+    pub expires_at: u64,
+    /// Names it for the operator: `the certificate /etc/ssl/db.crt`.
+    pub description: String,
+}
+
+impl ExpiringCertificate {
+    /// Reads the value of the [`ATTRIBUTE`].
+    pub(crate) fn parse(value: &str) -> Option<ExpiringCertificate> {
+        let (seconds, description) = value.split_once(' ')?;
+        let expires_at = seconds.parse().ok()?;
+        Some(ExpiringCertificate { expires_at, description: description.to_owned() })
+    }
+}
