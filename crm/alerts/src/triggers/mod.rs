@@ -14,7 +14,7 @@ use crate::maintenance::Silences;
 use crate::marks::{self, Marks, NEXT, Open};
 use crate::notices::{Notice, Notices, length};
 use crm_api::formatting::{lasting, names};
-use crm_api::{Gravity, Interruption, Snapshot, StampedEvent, is_served, runs};
+use crm_api::{Gravity, Interruption, RecordedState, Snapshot, StampedEvent, is_served, runs};
 use crm_collections::SortedMap;
 use crm_config::AlertKind;
 use crm_core::data::status::Status;
@@ -235,10 +235,13 @@ impl Watch {
         present.extend(conditions::present(snapshot, &problems));
         let down: Vec<GroupId> = present.keys().filter_map(|it| conditions::group_of(it)).collect();
 
+        let states = self.notices.outages.states();
         for group in snapshot.status.groups.iter().map(|group| &group.id) {
             let name = conditions::down(group);
             if let Some(alert) = present.get_mut(&name) {
-                if let Some(outage) = self.going_on(group) {
+                // The problem itself says why a group that keeps running is not served.
+                let has_stopped = states.get(group) != Some(&RecordedState::Impaired);
+                if let Some(outage) = self.going_on(group).filter(|_| has_stopped) {
                     alert.text += &format!(". How it began: {}", outage.cause);
                     alert.cause = match outage.cause.contains(&alert.cause) {
                         true => outage.cause.clone(),

@@ -35,6 +35,7 @@ fn wait(site: &Site, what: &str, judge: impl Fn() -> Verdict) -> Duration {
     began.elapsed()
 }
 
+/// Also waits until both nodes give the same account of the past.
 pub(super) fn wait_until_all_is_well(site: &Site) {
     wait(site, "all is well", || {
         for node in TWO {
@@ -42,6 +43,10 @@ pub(super) fn wait_until_all_is_well(site: &Site) {
             let is_note = |problem: &Value| problem["gravity"] == "note";
             expect(problems.as_array().is_some_and(|all| all.iter().all(is_note)), &problems)?;
             expect(get(site, node, "/health").0 == 200, "/health")?;
+        }
+        for group in ["front", "app", "db"] {
+            let [alpha, beta] = [0, 1].map(|index| recorded(site, TWO[index], group));
+            expect(alpha.is_some() && alpha == beta, (group, alpha, beta))?;
         }
         let pages = Pager::pages(&site.lab);
         let last = |page: &Page| pages.iter().rfind(|later| later.key == page.key);
@@ -53,7 +58,8 @@ impl Outage {
     pub(super) fn begin(site: &Site, group: &'static str, nodes: &[&'static str]) -> Outage {
         let began = Instant::now();
         wait(site, "the client is served", || expect(site.last_answer(group) > Some(began), group));
-        let recorded_before = nodes.iter().map(|node| recorded(site, node, group)).collect();
+        let recorded_before =
+            nodes.iter().map(|node| recorded(site, node, group).expect("a figure")).collect();
         Outage { group, nodes: nodes.to_vec(), began: Instant::now(), recorded_before }
     }
 
@@ -108,13 +114,14 @@ impl Outage {
         let figures = || {
             let nodes = self.nodes.iter().zip(&self.recorded_before);
             let by_node = |(node, before): (&&str, &Duration)| {
-                recorded(site, node, self.group).saturating_sub(*before)
+                recorded(site, node, self.group).unwrap_or_default().saturating_sub(*before)
             };
             (site.time_unserved(self.group, self.began), Vec::from_iter(nodes.map(by_node)))
         };
         wait(site, "the outage is recorded", || {
             let (seen, recorded) = figures();
-            let agree = recorded.iter().all(|time| time.abs_diff(seen) <= TOLERANCE);
+            let agree =
+                recorded.iter().all(|time| time.abs_diff(seen) <= TOLERANCE.min(seen * 2 / 3));
             expect(agree, (seen, recorded))
         });
         let (seen, recorded) = figures();
@@ -163,9 +170,8 @@ impl Outage {
     }
 }
 
-fn recorded(site: &Site, node: &str, group: &str) -> Duration {
-    let millis = status(site, node)["availability"][group]["day"]["down_ms"].as_u64();
-    Duration::from_millis(millis.expect("the availability"))
+fn recorded(site: &Site, node: &str, group: &str) -> Option<Duration> {
+    status(site, node)["availability"][group]["day"]["down_ms"].as_u64().map(Duration::from_millis)
 }
 
 fn status(site: &Site, node: &str) -> Value {
