@@ -187,6 +187,7 @@ impl Writer {
             _ if keys.iter().any(|key| names_secret(key)) => Usage::Secret,
             ["alerts", "recipient"] => Usage::Secret,
             ["alerts", "webhook"] => Usage::WebHook,
+            ["alerts", "mail"] => Usage::Mail,
             ["roles", _] => Usage::Plain,
             ["resources", agent, key] if self.is_described_as_plain(agent, key) => Usage::Plain,
             [.., key] => Usage::of(key),
@@ -270,6 +271,15 @@ checks:
     fn a_resources_name_stays_in_messages_although_a_parameter_repeats_it() {
         let text = "groups: {g: {resources: ['ocf:a:b': {name: postfix, id: postfix, x: post}]}}";
         assert_eq!(redact(text).expect("it is YAML").hidden, ["post"]);
+    }
+
+    #[test]
+    fn a_mail_address_is_masked_but_its_domain_stays_in_messages() {
+        let redacted = redact("alerts: [mail: ops@example.org]").expect("it is YAML");
+        assert!(!redacted.text.contains("example.org"), "{}", redacted.text);
+        let message = "www.example.org has expired; mail to ops@example.org failed";
+        let masked = Redactor::new(redacted.hidden).redact(message);
+        assert_eq!(masked, "www.example.org has expired; mail to *** failed");
     }
 
     #[test]

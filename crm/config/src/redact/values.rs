@@ -31,6 +31,8 @@ pub(super) enum Usage {
     Arguments,
     /// A URL whose path is its password, or a file.
     WebHook,
+    /// Mail addresses. A domain alone is no secret, and is often that of the servers too.
+    Mail,
     Unknown,
     Secret,
 }
@@ -59,6 +61,10 @@ impl Hidden {
             Usage::Command => self.words(text, true),
             Usage::WebHook | Usage::Unknown if is_harmless(text) => text.to_owned(),
             Usage::WebHook => self.url(text, false).unwrap_or_else(|| self.hide(text, true)),
+            Usage::Mail => {
+                text.split([',', ' ']).for_each(|address| self.note(address));
+                BLANK.to_owned()
+            }
             Usage::Unknown | Usage::Secret => {
                 self.words(text, false);
                 self.note(text);
