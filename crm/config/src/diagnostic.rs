@@ -5,12 +5,18 @@ use crate::redact::known::{SecretValue, is_secret_line};
 use crate::yaml_tree::{TextRange, shorten};
 use annotate_snippets::renderer::DecorStyle;
 use annotate_snippets::{Annotation, AnnotationKind, Group, Level, Origin, Renderer, Snippet};
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::{ConfigRisk, Newer};
 use std::fmt;
 use std::sync::Arc;
 
 /// Limit on the diagnostics reported for one file.
 pub const DIAGNOSTICS_MAX: usize = 100;
+
+/// A warning that is found this often is shown only once.
+const MERGED_FROM: usize = 3;
+/// How many of the merged places a warning names.
+const NAMED_MAX: usize = 6;
 
 /// The protocol version from which nodes read spellings such as `yes`, `1 s` and `systemd: nginx`.
 const RELAXED_SPELLINGS_MINOR: u8 = 4;
@@ -40,6 +46,10 @@ pub struct Diagnostic {
     pub column: usize,
     /// Set if `crm status` reports it while the configuration is in force: the message before secrets were masked.
     risk: Option<String>,
+    /// The group or service that the message names.
+    subject: Option<String>,
+    /// The same warning about other places. They are only mentioned in a note.
+    repeats: Vec<Diagnostic>,
     at: TextRange,
     also: Vec<(TextRange, String)>,
     source: Arc<Source>,
@@ -68,6 +78,33 @@ impl Diagnostic {
     pub(crate) fn also(&mut self, at: TextRange, label: impl Into<String>) -> &mut Diagnostic {
         self.also.push((at, label.into()));
         self
+    }
+
+    /// This diagnostic, and those that were merged into it.
+    pub(crate) fn with_repeats(&self) -> impl Iterator<Item = &Diagnostic> {
+        std::iter::once(self).chain(&self.repeats)
+    }
+
+    /// The texts of a warning without the name of its subject.
+    fn pattern(&self) -> Option<[String; 3]> {
+        let quoted = self.subject.as_ref().map(|name| format!("`{name}`"));
+        let texts = [&self.message, &self.label, self.help.as_deref().unwrap_or_default()];
+        let general =
+            |text: &str| quoted.as_ref().map_or(text.into(), |name| text.replace(name, ""));
+        (self.severity == Severity::Warning).then(|| texts.map(general))
+    }
+
+    fn repeats_note(&self) -> Option<String> {
+        let place = |repeat: &Diagnostic| match &repeat.subject {
+            Some(name) => format!("`{name}`"),
+            None => format!("line {}", repeat.line),
+        };
+        let named = Vec::from_iter(self.repeats.iter().take(NAMED_MAX).map(place));
+        let more = match self.repeats.len() - named.len() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        (!named.is_empty()).then(|| format!("the same holds for {}{more}", named.join(", ")))
     }
 
     /// The risk that `crm status` reports for this diagnostic while the configuration is in force.
@@ -99,9 +136,9 @@ impl Diagnostic {
             line.push_str(": ");
             line.push_str(&self.label);
         }
-        if let Some(help) = &self.help {
+        for part in self.help.iter().chain(&self.repeats_note()) {
             line.push_str("; ");
-            line.push_str(help);
+            line.push_str(part);
         }
         line.replace('\n', " ")
     }
@@ -127,6 +164,7 @@ impl Diagnostic {
         } else {
             group = group.element(self.snippet());
         }
+        group = group.elements(self.repeats_note().map(|note| Level::NOTE.message(note)));
         if let Some(help) = &self.help {
             group = group.element(Level::HELP.message(help.as_str()));
         }
@@ -319,6 +357,15 @@ impl Findings {
         self.list.iter().any(|found| found.severity == Severity::Error && found.at == *at)
     }
 
+    /// Notes which of these groups and services each diagnostic is about, so that equal warnings
+    /// about several of them can be merged.
+    pub(crate) fn note_subjects(&mut self, names: &SortedSet<&str>) {
+        for found in &mut self.list {
+            let mut quoted = found.message.split('`').skip(1).step_by(2);
+            found.subject = quoted.find(|word| names.contains(word)).map(str::to_owned);
+        }
+    }
+
     /// Keeps the lines of this value out of every diagnostic.
     pub(crate) fn hide(&mut self, at: &TextRange) {
         self.hidden.push(at.clone());
@@ -358,6 +405,8 @@ impl Findings {
             }
         }
 
+        list.sort_by_key(|found| found.at.start);
+        let mut list = merge_repeats(list);
         if list.len() > DIAGNOSTICS_MAX {
             list.sort_by_key(|found| std::cmp::Reverse(found.severity));
             list.truncate(DIAGNOSTICS_MAX);
@@ -377,6 +426,8 @@ impl Findings {
             line: head.matches('\n').count() + 1,
             column: line_head.chars().count() + 1,
             risk: None,
+            subject: None,
+            repeats: Vec::new(),
             at,
             also: Vec::new(),
             source: Arc::clone(&self.source),
@@ -389,4 +440,23 @@ impl Findings {
         self.list.push(found);
         &mut self.list[index]
     }
+}
+
+/// Moves the repetitions of a frequent warning into its first occurrence.
+fn merge_repeats(list: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    let mut counts: SortedMap<[String; 3], usize> = SortedMap::new();
+    for pattern in list.iter().filter_map(Diagnostic::pattern) {
+        *counts.entry(pattern).or_default() += 1;
+    }
+
+    let (mut merged, mut firsts) = (Vec::<Diagnostic>::new(), SortedMap::new());
+    for found in list {
+        let frequent = found.pattern().filter(|pattern| counts.get(pattern) >= Some(&MERGED_FROM));
+        let first = frequent.map(|pattern| *firsts.entry(pattern).or_insert(merged.len()));
+        match first.and_then(|index| merged.get_mut(index)) {
+            Some(first) => first.repeats.push(found),
+            None => merged.push(found),
+        }
+    }
+    merged
 }

@@ -262,7 +262,7 @@ impl fmt::Display for GroupBudget {
         let how = match self.protection {
             Protection::Device => return self.by_device(f),
             Protection::Watchdog => "a quorum waits until the watchdog has reset it",
-            Protection::Silence => "it moves without fencing, so two nodes may run it at once",
+            Protection::Silence => "no fencing: if the links are cut, two nodes may run it at once",
             Protection::Operator => {
                 return f.write_str(
                     "waits for the operator when its node becomes unreachable: nothing proves that node dead",

@@ -150,7 +150,8 @@ pub fn check_replacement_here(
     // not in force.
     let old =
         if parameters(&described) == parameters(&as_running) { described } else { as_running };
-    let risks = old.diagnostics.iter().filter_map(Diagnostic::risk_identity).collect();
+    let found = old.diagnostics.iter().flat_map(Diagnostic::with_repeats);
+    let risks = found.filter_map(Diagnostic::risk_identity).collect();
     read_and_validate(text, Findings::replacing(file_name, text, risks), agents, here)
 }
 
@@ -183,6 +184,9 @@ fn read_and_validate(
         cluster.groups.iter_mut().for_each(read::start_after_required);
         read::add_primaries(&mut cluster, &descriptions);
         rules::validate_protection(&cluster, &places, &descriptions, here, &mut findings);
+        let groups = cluster.groups.iter().map(|group| group.id.as_str());
+        let services = cluster.services.iter().map(|service| service.id.as_str());
+        findings.note_subjects(&groups.chain(services).collect());
         cluster
     });
     unfinished::warn(text, &mut findings);
@@ -198,7 +202,8 @@ fn read_and_validate(
     let cluster = cluster.filter(|_| !findings.has_errors());
     let spelling = findings.newer.take();
     let diagnostics = findings.finish();
-    let risks = diagnostics.iter().filter_map(Diagnostic::as_risk).collect();
+    let found = diagnostics.iter().flat_map(Diagnostic::with_repeats);
+    let risks = found.filter_map(Diagnostic::as_risk).take(DIAGNOSTICS_MAX).collect();
     let cluster = cluster.map(|mut cluster| {
         let needs = [spelling, newer, cluster.newer.take()];
         let newest = needs.into_iter().flatten().max_by_key(|it| it.minor);

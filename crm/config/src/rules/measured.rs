@@ -149,7 +149,7 @@ impl Rulebook<'_> {
         for StartedAtBoot { group, resource, by } in &here.started_at_boot {
             let disable = match by {
                 BootEntry::Unit(_) => format!(
-                    "if it is the same one, only crm may start it: `systemctl disable --now {by}`"
+                    "run `systemctl disable --now {by}`, unless that unit runs a different server"
                 ),
                 BootEntry::Fstab(_) => {
                     "write `noauto` among its options, or remove the line".to_owned()
@@ -158,12 +158,21 @@ impl Rulebook<'_> {
                     "take it out of the runlevels: `update-rc.d SCRIPT disable`".to_owned()
                 }
             };
+            let (path, what) = match self.cluster.managed_by(group) {
+                Some(_) => (format!("services/{group}"), format!("service `{group}`")),
+                None => (
+                    format!("groups/{group}/resources/{resource}"),
+                    format!("a resource of group `{group}`"),
+                ),
+            };
             self.findings
                 .warning(
-                    self.places.find(&format!("groups/{group}/resources/{resource}")),
-                    format!("{by} starts this on this machine at every boot"),
+                    self.places.find(&path),
+                    format!(
+                        "{by} starts {what} when this machine boots, but only crm may start it"
+                    ),
                 )
-                .label("it may then run on two nodes, whatever the cluster does")
+                .label("it could then be active on two nodes at once")
                 .help(disable);
         }
         for Mismatch { path, what, help } in &here.mismatches {

@@ -67,9 +67,19 @@ impl Rulebook<'_> {
         match unpromoted(provider, &agent.name, value("rep_mode")) {
             Support::Unknown if value(STANDALONE).and_then(parse_boolean) != Some(true) => {
                 self.findings
-                    .risk(at, format!("`{agent}` of `{owner}` is never promoted, so it may be only a replica"))
-                    .label("it has roles, but this line only starts it")
-                    .help("make it a managed service, or use `promotable`; if it serves as it is, add `ocf_standalone: true`");
+                    .risk(
+                        at,
+                        format!(
+                            "`{agent}` of `{owner}` is never promoted, so it may be only a replica"
+                        ),
+                    )
+                    .label(
+                        "this agent starts its server as a replica, and nothing here promotes it",
+                    )
+                    .help(
+                        "move it under `services:` for a primary with replicas, or use \
+                         `promotable`; if it needs no promotion, add `ocf_standalone: true`",
+                    );
             }
             Support::Replaced(instead) => {
                 self.findings

@@ -83,6 +83,7 @@ impl Rulebook<'_> {
             self.unproved(group, &nodes);
         }
         if kinds.contains(&Protection::Silence) {
+            // `fencing: none` is meant for stateless groups, so only their budget mentions it.
             if group.unsafe_failover && !group.is_stateless() {
                 self.findings
                     .warning(
@@ -91,14 +92,6 @@ impl Rulebook<'_> {
                     )
                     .label("it has data, and `unsafe_failover` lets it move without fencing")
                     .help("if the link is cut, the two copies of the data diverge, and one of them is lost");
-            } else {
-                self.findings
-                    .warning(
-                        self.places.find(&path),
-                        format!("two nodes may hold group `{}` at once", group.id),
-                    )
-                    .label("it is stateless, and with `fencing: none` it moves without fencing")
-                    .help("it holds no data; when the link is restored, the node that took it last keeps it");
             }
         } else if group.unsafe_failover {
             self.findings

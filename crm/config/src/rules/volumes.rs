@@ -32,7 +32,7 @@ impl Rulebook<'_> {
                     let (id, mount) = (&group.id, shorten(&mount.to_string_lossy()));
                     self.findings
                         .warning(at, format!("group `{id}` uses {mount}, which group `{owner}` mounts"))
-                        .label("this goes on running when the volume is unmounted")
+                        .label("it would keep running when that volume is unmounted")
                         .help(format!(
                             "put both into one group, or add `requires: {owner}` and `runs_with: {owner}` to `{id}`"
                         ));

@@ -2,7 +2,7 @@
 
 use crm_collections::SortedSet;
 use crm_config::{AgentCatalog, KEYS, Lookup, NoCatalog, Severity, check};
-use crm_core::model::{AgentClass, AgentRef, Fencing};
+use crm_core::model::{AgentClass, AgentRef};
 use crm_core::types::time::Span;
 use std::fs;
 
@@ -191,10 +191,7 @@ fn every_layout_has_no_diagnostics_and_is_named_in_its_chapter() {
         let Some(layout) = name.strip_suffix(".yaml") else { continue };
         let text = root_file(&format!("docs/layouts/{name}"));
         let checked = check(&name, &text, &BuiltIn);
-        // Without fencing, each group gets the warning that two nodes may hold it.
-        let unfenced = checked.cluster.iter().filter(|cluster| cluster.fencing == Fencing::None);
-        let expected = unfenced.flat_map(|it| &it.groups).filter(|it| it.is_stateless()).count();
-        assert_eq!(checked.diagnostics.len(), expected, "{name}: {:?}", checked.diagnostics);
+        assert!(checked.diagnostics.is_empty(), "{name}: {:?}", checked.diagnostics);
         let chapter = root_file(&format!("docs/layouts/{layout}.md"));
         assert!(chapter.contains(&format!("]({name})")), "{layout}.md does not name {name}");
         assert!(index.contains(&format!("]({layout}.md)")), "{layout}.md is not in the index");

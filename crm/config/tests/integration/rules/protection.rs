@@ -19,9 +19,26 @@ fn h4_h36_unprotected_groups_get_a_warning() {
             [
                 "group `data` waits for the operator when its node becomes unreachable",
                 "two nodes may run group `brave` at once",
-                "two nodes may hold group `ip` at once",
             ]
         );
+    }
+}
+
+#[test]
+fn a_warning_about_many_groups_is_shown_once() {
+    let text = |count: usize| {
+        let group = |number| format!("  g{number}: {{resources: [drbd: r{number}]}}\n");
+        let groups = String::from_iter((0..count).map(group));
+        format!("cluster: x\n{NODES}fencing: none\ngroups:\n{groups}")
+    };
+    assert_eq!(messages(&text(2), Severity::Warning).len(), 2);
+
+    let checked = crm_config::check("x", &text(140), &crm_config::NoCatalog);
+    let [warning] = &checked.diagnostics[..] else { panic!("{:?}", checked.diagnostics) };
+    for shown in [warning.render(false), warning.one_line()] {
+        assert!(shown.contains("group `g0` "), "{shown}");
+        assert!(shown.contains("the same holds for `g1`, `g2`, "), "{shown}");
+        assert!(shown.contains("`g6` and 133 more"), "{shown}");
     }
 }
 
