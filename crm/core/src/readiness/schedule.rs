@@ -7,9 +7,11 @@ use super::same_files::{OtherFiles, send_digests};
 use super::stray::{adapt_to_older_nodes, on_found_running};
 use crate::consensus::View;
 use crate::data::certificate::ExpiringCertificate;
+use crate::data::packet::GroupPhase;
 use crate::data::readiness::{
     Findings, GroupFindings, LinkFinding, NodeFindings, ReadinessFault, ReadinessInput,
-    ReadinessOrder, ReadinessReport, Subject, WatchdogFault, compared_files, service_commands,
+    ReadinessOrder, ReadinessReport, ResourceOrder, SetupFault, Subject, WatchdogFault,
+    compared_files, service_commands, validate_commands,
 };
 use crate::data::status::event::EventData;
 use crate::env::Env;
@@ -67,7 +69,7 @@ struct Check {
 
 impl Check {
     fn new(now: Time, subject: &Subject) -> Check {
-        let wait = if matches!(subject, Subject::Group(_)) { SETTLE } else { Span::ZERO };
+        let wait = if subject.group().is_some() { SETTLE } else { Span::ZERO };
         Check { due: now + wait, expires: now, last: None, data_owners: SortedMap::new() }
     }
 
@@ -109,6 +111,7 @@ impl ReadinessChecks {
 
         let is_at_rest = |subject: &Subject| match subject {
             Subject::Group(id) => local.executor().phase(id).is_stopped() && !view.owns(id),
+            Subject::Owned(id) => local.executor().phase(id) == GroupPhase::Running,
             _ => true,
         };
 
@@ -127,6 +130,10 @@ impl ReadinessChecks {
         match subject {
             Subject::Node => order.setup_of = self.owned.clone(),
             Subject::Start(_) | Subject::Stop(_) => {}
+            Subject::Owned(id) => {
+                let commands = validate_commands(cluster, cluster.group(id)?, &view.env.id);
+                order.resources = commands.map(|command| ResourceOrder::new(&command)).collect();
+            }
             Subject::Files => {
                 let groups = cluster.groups.iter().filter(|group| group.may_run_on(&view.env.id));
                 order.files = groups.flat_map(|it| compared_files(cluster, it)).cloned().collect();
@@ -303,6 +310,26 @@ impl ReadinessChecks {
         (is_needed && votes < 3).then_some(WatchdogFault::TooFewVotes)
     }
 
+    /// A fault counts until a check has passed. A group that runs here is left alone, but the
+    /// operator must learn that it would not start again.
+    fn setup_faults(&self) -> Vec<SetupFault> {
+        let mut all = Vec::new();
+        for (subject, check) in &self.checks {
+            let Some(last) = &check.last else { continue };
+            all.extend(last.setup.iter().cloned());
+            let Subject::Owned(group) = subject else { continue };
+            for fault in &last.faults {
+                let ReadinessFault::Invalid { resource, .. } = fault else { continue };
+                all.push(SetupFault {
+                    resource: Some((group.clone(), resource.clone())),
+                    reason: fault.to_string(),
+                    help: format!("correct that, or {resource} will fail at its next start"),
+                });
+            }
+        }
+        all
+    }
+
     fn summary(&self, env: &Env, cluster: &Cluster) -> ReadinessReport {
         let overdue = Findings { faults: vec![ReadinessFault::Overdue], ..Findings::default() };
         let result = |subject: &Subject| {
@@ -330,15 +357,13 @@ impl ReadinessChecks {
                 .then(|| (group.id.clone(), GroupFindings { faults, unverified }))
         });
 
-        let last_of_node = self.checks.get(&Subject::Node).and_then(|check| check.last.as_ref());
         ReadinessReport {
             node: NodeFindings {
                 faults,
                 links: self.links.clone(),
                 watchdog: self.watchdog_fault(env, cluster),
-                // A fault counts until a check has passed.
-                setup: last_of_node.map(|last| last.setup.clone()).unwrap_or_default(),
                 certificates: self.certificates.clone(),
+                setup: self.setup_faults(),
             },
             node_checked: node.is_some(),
             groups: groups.collect(),
@@ -379,7 +404,10 @@ fn subjects(view: View<'_>, cluster: &Arc<Cluster>) -> Vec<Subject> {
     let is_known = |id| known.as_ref().is_none_or(|it| it.group(id).is_some());
     let groups = cluster.groups.iter().filter(|it| !view.owns(&it.id) && is_known(&it.id));
     let groups = groups.map(|group| Subject::Group(group.id.clone()));
-    [Subject::Node].into_iter().chain(files).chain(groups).collect()
+    let has_commands = |group| validate_commands(cluster, group, &view.env.id).next().is_some();
+    let owned = cluster.groups.iter().filter(|group| view.owns(&group.id) && has_commands(*group));
+    let owned = owned.map(|group| Subject::Owned(group.id.clone()));
+    [Subject::Node].into_iter().chain(files).chain(groups).chain(owned).collect()
 }
 
 /// Whether a result under one configuration is invalid under the other.
@@ -391,7 +419,7 @@ fn differs<'a>(subject: &Subject, old: &'a Arc<Cluster>, new: &'a Arc<Cluster>) 
         || match subject {
             Subject::Node => old.nodes != new.nodes,
             Subject::Files => old.groups != new.groups,
-            Subject::Group(id) | Subject::Start(id) | Subject::Stop(id) => {
+            Subject::Group(id) | Subject::Owned(id) | Subject::Start(id) | Subject::Stop(id) => {
                 let same_commands = |before, after| {
                     new.nodes.iter().all(|node| {
                         service_commands(old, before, &node.id)

@@ -5,8 +5,8 @@ mod precheck;
 mod report;
 mod resource_order;
 
-pub(crate) use order::service_commands;
 pub use order::{Findings, ReadinessInput, ReadinessOrder, Subject};
+pub(crate) use order::{service_commands, validate_commands};
 pub use precheck::{
     PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings, PrecheckTask, precheck_limit,
 };

@@ -19,6 +19,8 @@ pub enum Subject {
     Files,
     /// A group that this node does not own.
     Group(GroupId),
+    /// The `validate` commands of a group that runs here.
+    Owned(GroupId),
     /// A group that is about to start here.
     Start(GroupId),
     /// A group that is about to stop here.
@@ -30,7 +32,9 @@ impl Subject {
     pub fn group(&self) -> Option<&GroupId> {
         match self {
             Subject::Node | Subject::Files => None,
-            Subject::Group(id) | Subject::Start(id) | Subject::Stop(id) => Some(id),
+            Subject::Group(id) | Subject::Owned(id) | Subject::Start(id) | Subject::Stop(id) => {
+                Some(id)
+            }
         }
     }
 }
@@ -138,6 +142,16 @@ impl ReadinessOrder {
         }
         order
     }
+}
+
+/// The `validate` commands of a group's resources, and its [`service_commands`].
+pub(crate) fn validate_commands<'a>(
+    cluster: &'a Cluster,
+    group: &'a Group,
+    node: &'a NodeId,
+) -> impl Iterator<Item = Resource> {
+    let own = group.resources.iter().filter_map(|resource| resource.validator());
+    own.chain(service_commands(cluster, group, node))
 }
 
 /// The `validate` commands of this node's services that the group needs or follows, each under the name
