@@ -81,7 +81,11 @@ impl Notices {
 
     fn classify(&mut self, entry: &StampedEvent) -> Option<(AlertKind, String, bool)> {
         let (event, code) = (&entry.event, entry.event.code());
-        let failed = |is_repetition| Some((AlertKind::Failed, event.text.clone(), is_repetition));
+        // The event's text says "the group" and "this node".
+        let place = event.group.as_ref().zip(entry.on.as_ref());
+        let place = place.map(|(group, on)| format!("{group} on {on}: ")).unwrap_or_default();
+        let failed =
+            |is_repetition| Some((AlertKind::Failed, place.clone() + &event.text, is_repetition));
         match code {
             EventCode::Fenced | EventCode::PeerJoined | EventCode::PeerBack => {
                 self.unfenced.retain(|(node, _)| Some(node) != event.node.as_ref());

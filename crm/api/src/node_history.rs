@@ -88,6 +88,9 @@ pub struct UnusableDevice {
     pub device: String,
     pub agent: String,
     pub error: String,
+    /// When its failure was first reported; `None` from an earlier release.
+    #[serde(default)]
+    pub since: Option<Duration>,
 }
 
 /// A fencing device's confirmation that the node is off.
@@ -183,10 +186,13 @@ pub(crate) fn update(
             it.failed_resources.remove(group);
         }
         EventData::DeviceUnreachable { node, device, agent, error } => {
-            it.unusable_devices.retain(|known| (&known.node, &known.device) != (node, device));
+            let is_same =
+                |known: &mut UnusableDevice| (&known.node, &known.device) == (node, device);
+            let earlier = it.unusable_devices.extract_if(.., is_same).next();
+            let since = earlier.map_or(Some(at), |earlier| earlier.since);
             let (node, device) = (node.clone(), device.clone());
             let (agent, error) = (agent.clone(), error.clone());
-            it.unusable_devices.push(UnusableDevice { node, device, agent, error });
+            it.unusable_devices.push(UnusableDevice { node, device, agent, error, since });
         }
         EventData::DeviceAnswers { node, device, .. }
         | EventData::DeviceReplaced { node, device } => {

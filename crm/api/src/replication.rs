@@ -59,8 +59,8 @@ pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, Stri
         return Some(older_than_standby(id, service, ledger));
     }
     let what = format!(
-        "the data on {primary} went back in time, as after a restore from a backup: its log ended at {found}, \
-         but had reached {expected}"
+        "the data on {primary} went back in time, as after a restore from a backup: its log \
+         position is {found}, but was already {expected}"
     );
     let log =
         |node: &NodeId| service.copies.get(node)?.log().map(|log| (log.timeline, log.position));
@@ -70,13 +70,11 @@ pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, Stri
         .filter(|node| *node != primary && !service.never_promote.contains(node));
     let undo = others.max_by_key(|node| log(node)).map(|other| {
         let reach =
-            log(other).map_or("has not reported".to_owned(), |(_, at)| format!("reaches {at}"));
-        format!(
-            "; `crm service promote {id} {other}` goes on with the data of {other}, which {reach}"
-        )
+            log(other).map_or("position unknown".to_owned(), |(_, at)| format!("position {at}"));
+        format!("to keep the later commits, run `crm service promote {id} {other}` ({reach}); ")
     });
     let choices = format!(
-        "`crm service promote {id} {primary}` keeps the older data and gives up the later commits{}",
+        "{}only if you want the older data, run `crm service promote {id} {primary}`",
         undo.unwrap_or_default()
     );
     Some((what, choices))
@@ -143,22 +141,27 @@ pub fn state(service: &ManagedStatus, node: &NodeId) -> String {
         (Server::Unknown, _) => "the server does not answer".to_owned(),
         (Server::Stopped, _) if copy.data == Data::Empty => "stopped, without data".to_owned(),
         (Server::Stopped, _) => "stopped".to_owned(),
-        (Server::Starting, Some(_)) => "starts".to_owned(),
+        (Server::Starting, Some(_)) => "starting".to_owned(),
         (Server::Starting, None) => match stream(service, node).filter(|one| one.to_copy > 0) {
             Some(one) => {
                 format!("copies the data, {} of {}", bytes(one.copied), bytes(one.to_copy))
             }
-            None => "becomes a standby".to_owned(),
+            None => "starting as a standby".to_owned(),
         },
-        (Server::Primary, None) => "takes writes; the cluster has not granted that".to_owned(),
+        (Server::Primary, None) => match &service.ledger {
+            None => "runs as a primary, and is not managed until `crm service init`".to_owned(),
+            Some(ledger) => {
+                format!("runs as a primary, although the cluster has chosen {}", ledger.primary)
+            }
+        },
         (Server::Primary, Some(ledger)) => {
             let awaited: Vec<String> = ledger.awaited().keys().map(NodeId::to_string).collect();
             match awaited.is_empty() {
-                true => "commits wait for no standby".to_owned(),
+                true => "no synchronous standby".to_owned(),
                 false if ledger.waits_for_one() => {
-                    format!("commits wait for {}", awaited.join(" or "))
+                    format!("synchronous standby: {}", awaited.join(" or "))
                 }
-                false => format!("commits wait for {}", awaited.join(" and ")),
+                false => format!("synchronous standby: {}", awaited.join(" and ")),
             }
         }
         (Server::Standby, _) => standby(service, node, copy),
@@ -166,7 +169,9 @@ pub fn state(service: &ManagedStatus, node: &NodeId) -> String {
 }
 
 fn standby(service: &ManagedStatus, node: &NodeId, copy: &CopyReport) -> String {
-    let standing = match service.ledger.as_ref().and_then(|ledger| ledger.standing(node)) {
+    let sync_state = service.ledger.as_ref().and_then(|ledger| ledger.standing(node));
+    let is_in_sync = sync_state == Some(SyncState::InSync) && !copy.behind;
+    let standing = match sync_state {
         _ if copy.behind => "not in sync, lacks acknowledged commits",
         Some(SyncState::InSync) => "in sync",
         Some(SyncState::Joining) => "not in sync yet",
@@ -195,6 +200,10 @@ fn standby(service: &ManagedStatus, node: &NodeId, copy: &CopyReport) -> String 
     let age = copy.lag_age.filter(|age| age.0 > 0).map(|age| format!(" and {age:#}"));
     match copy.lag_bytes.max(unsent).filter(|_| copy.streams) {
         Some(lag) => format!("{standing}{never}, lag {}{}", bytes(lag), age.unwrap_or_default()),
-        None => format!("{standing}{never}, does not stream"),
+        None if copy.streams => format!("{standing}{never}, streaming"),
+        None if is_in_sync => {
+            format!("standby with all confirmed commits{never}, but not streaming from the primary")
+        }
+        None => format!("{standing}{never}, not streaming from the primary"),
     }
 }

@@ -7,6 +7,7 @@
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod addresses;
 mod agent_catalog;
 mod args;
 mod command;

@@ -176,9 +176,9 @@ mod inside {
         // On a busy machine the agent may give up on the journal.
         wait_for("the error", || {
             noisy.run("start").code(1).has_line(
-            "reason expected systemd's job for noisy.service to be done, found `failed` (exit-code), \
+                "reason noisy.service did not start: systemd reports `failed` (exit-code), \
              after it printed: FATAL: no table; see `systemctl status noisy.service`",
-        )
+            )
         });
         wait_for("the error", || {
             noisy.run("status").code(7).has_line(

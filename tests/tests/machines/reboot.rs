@@ -107,7 +107,7 @@ fn r44_reboots_fail_no_request_and_stop_at_the_first_failure() {
     site.start_clients();
     site.busy.spawn("echo $$ >/run/holder; exec sleep 600 </dev/drbd0").unwrap();
     site.busy
-        .until("crm reboot --all --dry-run 2>&1 | grep 'could not be stopped.*sleep'", LONG)
+        .until("crm reboot --all --dry-run 2>&1 | grep 'would fail now.*sleep'", LONG)
         .unwrap();
     site.busy.ok("pkill -f '^sleep 600' || kill $(cat /run/holder)").unwrap();
 

@@ -52,7 +52,7 @@ fn as3_debians_redfish_agent_fences_through_levels_and_a_drill_proves_it_without
     bmc.stop(&lab);
     let lost = lab.node("alpha").run("crm", &["fence-drill", "beta"]);
     assert_eq!(lost.code, 1, "{}{}", lost.stdout, lost.stderr);
-    assert!(lab.node("alpha").crm(&["status"]).contains("NOT since"));
+    assert!(lab.node("alpha").crm(&["status"]).contains("FAILED, last passed"));
     assert!(lab.node("alpha").crm(&["events"]).contains("cannot be used from here"));
     bmc.serve(&lab, TWO);
     lab.node("alpha").crm(&["fence-drill", "beta"]);

@@ -51,9 +51,9 @@ fn unlisted_node_is_warned_and_admitted_by_an_apply() {
     let said = join(&lab);
     assert!(said.contains("node alpha answers") && said.contains("add this node"), "{said}");
     lab.node_mut("beta").start_daemon(&[]);
-    wait_told(&lab, "beta", "names alpha, and not this node, beta");
+    wait_told(&lab, "beta", "this node, beta, is not in the configuration");
     wait_told(&lab, "alpha", "node beta has the key of this cluster");
-    wait_logged(&lab, "beta", "and not this node, beta");
+    wait_logged(&lab, "beta", "this node, beta, is not in the configuration");
     std::fs::write(lab.node("alpha").etc("cluster.yaml"), config(&lab, TWO)).expect("a file");
     lab.node("alpha").crm(&["apply", "--yes"]);
     wait_whole(&lab);

@@ -41,7 +41,7 @@ fn an_agent_that_lists_promote_runs_as_a_plain_resource() {
     lab.wait_running("plain", "alpha");
     let checked = lab.node("alpha").run("crm", &["check"]);
     let printed = checked.stdout + &checked.stderr;
-    assert!(checked.code == 0 && printed.contains("this line only starts it"), "{printed}");
+    assert!(checked.code == 0 && printed.contains("nothing here promotes it"), "{printed}");
     lab.wait("the status warns", Duration::from_secs(30), |lab| {
         lab.node("alpha").run("crm", &["status"]).stdout.contains("never promoted")
     });

@@ -91,3 +91,43 @@ readiness: {{interval: 3s}}
     wait_said(&lab, &["why", "web"], "proxy: its `validate` command failed");
     wait_said(&lab, &["status"], "db: its `validate` command failed");
 }
+
+#[test]
+fn a_broken_configuration_is_reported_on_the_owner_too_and_once_for_many_groups() {
+    let group = |number| {
+        format!(
+            "  g{number}: {{needs: [proxy], prefer: alpha, resources: [vip: \
+             10.77.0.11{number}/24]}}\n"
+        )
+    };
+    let (lab, _) = pair(&format!(
+        "  web: {{needs: [proxy], resources: [vip: 10.77.0.104/24]}}
+{}services:
+  proxy: {{agent: process, kind: everywhere, command: sleep 7001, {VALIDATE}}}
+readiness: {{interval: 3s}}
+",
+        String::from_iter((1..4).map(group))
+    ));
+    for group in ["g1", "g2", "g3"] {
+        bring_home(&lab, group, "alpha");
+    }
+    wait_said(&lab, &["status"], "running  alpha  10.77.0.104  ");
+    wait_said(&lab, &["why", "web"], "address: 10.77.0.104");
+
+    let before = pids(&lab, "alpha", "sleep");
+    lab.nodes.values().for_each(|node| node.script("rm /run/lock/site.conf"));
+    wait_said(&lab, &["status"], "cannot fail over to beta");
+    lab.wait("one line names alpha for all four groups", LIMIT, |lab| {
+        let status = lab.node("beta").run("crm", &["status"]).stdout;
+        let lines = Vec::from_iter(status.lines().filter(|line| line.contains("[setup-fault]")));
+        let names_all = |line: &str| ["web", "g1", "g2", "g3"].iter().all(|id| line.contains(id));
+        matches!(lines[..], [line] if line.contains("on alpha") && names_all(line))
+    });
+    let checked = lab.node("alpha").run("crm", &["check"]).stdout;
+    assert!(checked.contains("on alpha is set up wrongly: proxy: "), "{checked}");
+    assert_eq!(pids(&lab, "alpha", "sleep"), before);
+    assert!(lab.node("alpha").has_address("10.77.0.104"));
+
+    lab.nodes.values().for_each(|node| node.script("touch /run/lock/site.conf"));
+    wait_said(&lab, &["status"], "has no problems");
+}

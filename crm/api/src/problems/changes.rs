@@ -32,7 +32,9 @@ pub(super) fn problems(status: &Status) -> impl Iterator<Item = ClusterProblem> 
             (None, _) => problem.why("the change is rolled out one node at a time"),
             (Some(node), None) => {
                 let why = match &rollout.failure {
-                    Some(failure) => format!("the new one finds no role on {node}: {failure}"),
+                    Some(failure) => format!(
+                        "with the new configuration, {node} cannot tell its role: {failure}"
+                    ),
                     None => format!("the change goes on when {id} works on {node}"),
                 };
                 problem.why(why).next(format!(
@@ -65,7 +67,10 @@ fn waiting_move(group: &GroupStatus) -> Option<ClusterProblem> {
     let problem =
         ClusterProblem::new(ProblemKind::MoveWaits { group: id.clone(), node: node.clone() })
             .why(formatting::clause(&group.reason, WHY_CHARS))
-            .next(format!("`crm clear {id}` calls it off"));
+            .next(format!(
+                "wait, and it begins by itself; `crm why {id}` shows more, and `crm \
+                 clear {id}` calls it off"
+            ));
     (stays && group.owner != Some(node))
         .then(|| ClusterProblem { groups: vec![id.clone()], ..problem })
 }
@@ -73,7 +78,10 @@ fn waiting_move(group: &GroupStatus) -> Option<ClusterProblem> {
 fn move_fault(group: &GroupStatus) -> Option<ClusterProblem> {
     let problem = ClusterProblem::new(ProblemKind::MoveFault { group: group.id.clone() })
         .why(formatting::clause(group.move_fault.as_ref()?, WHY_CHARS))
-        .next("repair that, or its clients may wait longer and lose requests in a move");
+        .next(
+            "repair that; until then `prepare` or `drain` is skipped, so clients may wait longer \
+             and lose requests in a move",
+        );
     Some(ClusterProblem { groups: vec![group.id.clone()], ..problem })
 }
 

@@ -2,6 +2,7 @@
 //! protect nothing.
 
 use super::{ClusterProblem, ProblemInput, ProblemKind};
+use crate::DeviceCheck;
 use crate::node_history::UnusableDevice;
 use crm_core::data::readiness::{NodeFindings, WatchdogFault};
 use crm_core::data::status::{MiswiredDevice, NodeState};
@@ -16,8 +17,7 @@ pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
             let node = &device.node;
             let kind =
                 ProblemKind::DeviceFailed { node: node.clone(), agent: device.agent.clone() };
-            let since =
-                device.proved_secs.map(|secs| seen.now.saturating_sub(Duration::from_secs(secs)));
+            let since = failing_since(device, seen);
             ClusterProblem::new(kind).node(node).since(since, seen.now).why(problem).next(repair(
                 node,
                 &device.agent,
@@ -28,6 +28,13 @@ pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
         .chain(seen.status.miswired.iter().map(miswired))
         .chain(seen.status.readiness.iter().filter_map(watchdog))
         .collect()
+}
+
+/// The last successful check does not date the failure, because checks are minutes apart.
+fn failing_since(device: &DeviceCheck, seen: ProblemInput<'_>) -> Option<Duration> {
+    let history = seen.background.nodes.get(seen.status.node.as_ref()?)?;
+    let mut unusable = history.unusable_devices.iter();
+    unusable.find(|known| known.node == device.node && known.device == device.number())?.since
 }
 
 fn watchdog((node, findings): (&NodeId, &NodeFindings)) -> Option<ClusterProblem> {
@@ -63,7 +70,7 @@ fn failed_elsewhere(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     for from in others.filter(|it| it.state == NodeState::Online).map(|it| &it.id) {
         let history = seen.background.nodes.get(from);
         for device in history.into_iter().flat_map(|it| &it.unusable_devices) {
-            let UnusableDevice { node, agent, error, .. } = device;
+            let UnusableDevice { node, agent, error, since, .. } = device;
             let fails_here = seen.devices.iter().any(|it| it.node == *node && it.problem.is_some());
             if fails_here || all.iter().any(|known| known.node.as_ref() == Some(node)) {
                 continue;
@@ -76,7 +83,7 @@ fn failed_elsewhere(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
             ));
             let what =
                 format!("the fencing device of node {node} ({agent}) cannot be used from {from}");
-            all.push(ClusterProblem { what, ..problem });
+            all.push(ClusterProblem { what, ..problem }.since(*since, seen.now));
         }
     }
     all
@@ -105,7 +112,8 @@ fn miswired(device: &MiswiredDevice) -> ClusterProblem {
             .to_owned(),
     };
     problem.why(format!(
-        "it reported \"off\" while {node} was running, and proves nothing until it reports \"on\". A fencing that failed half-way can also leave one of two outlets off"
+        "it reported \"off\" while {node} was running, so it controls another machine, or only one \
+         of two power supplies. The cluster does not trust it until it reports \"on\""
     ))
     .next(next)
 }

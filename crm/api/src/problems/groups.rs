@@ -117,7 +117,8 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
         return Some(found.next("if it should run: `crm start GROUP`"));
     }
     if let Some(WithoutQuorum::StartsIn(wait)) = group.without_quorum {
-        let why = "this node has just started, and waits `initdead` for the other one".to_owned();
+        let why = "this node has just started, and gives the other one time to boot (`initdead`)"
+            .to_owned();
         let awaits = Some(format!("it is started here in {}", left(wait.as_micros())));
         let found = Finding { awaits, ..Finding::new(ProblemKind::GroupMaybeDown, why) };
         return Some(found.next("wait, or bring the other node up"));
@@ -143,10 +144,12 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
                 true => "remove that cause; if a standby is silent, bring it back",
                 // A move waits until the copies can be compared again.
                 false if !group.data.is_empty() => {
-                    "remove that cause; if a disk waits, do not stop GROUP: that would hang"
+                    "`crm drbd status` on that node shows what the disk waits for; repair that. Do \
+                     not stop GROUP while its I/O waits, because the stop would hang"
                 }
                 false => {
-                    "remove that cause; if a disk waits, do not stop or move GROUP: that would hang"
+                    "repair that. If its I/O waits, do not stop or move GROUP, because the stop \
+                     would hang"
                 }
             })
         }
@@ -209,7 +212,13 @@ fn after(separator: &str, text: Option<&str>) -> String {
 
 /// Advice for the case that the node with the other copy does not return.
 fn stale_advice(group: &GroupStatus) -> Option<String> {
-    group.reasons.0.iter().find(|it| **it == Reason::OnlyStaleCopies).map(Reason::to_string)
+    let node = match Vec::from_iter(group.stale_marks.keys())[..] {
+        [only] => only.as_str(),
+        _ => "NODE",
+    };
+    let command = format!("`crm promote --stale {node} GROUP`");
+    let advice = format!("only if the newer copy is lost for good, {command} serves the stale one");
+    group.reasons.0.contains(&Reason::OnlyStaleCopies).then_some(advice)
 }
 
 fn exclusions(group: &GroupStatus) -> Vec<&Exclusion> {
@@ -224,7 +233,7 @@ fn starting(group: &GroupStatus, on: &str, seen: ProblemInput<'_>) -> Finding {
     if let Some(fault) = fault {
         let others = exclusions(group);
         let others = (!others.is_empty()).then(|| obstacles(&others, seen.status));
-        let others = after("; it stays there because ", others.as_deref());
+        let others = after("; no other node can take it, because ", others.as_deref());
         let found = down(format!("it cannot work on {on} now: {fault}{others}"));
         return match stale_advice(group) {
             Some(stale) => found.next(format!("bring the node with the other copy back; {stale}")),
@@ -293,7 +302,9 @@ fn on_silent_node(owner: &NodeStatus, group: &GroupStatus, seen: ProblemInput<'_
         || (is_out_of_sight(owner) && links::is_running(node, seen))
     {
         let why = match links::is_running(node, seen) {
-            true => format!("{node} is alive, and it last ran there"),
+            true => format!(
+                "it last ran on {node}, which is alive, but whose heartbeats this node cannot use"
+            ),
             false => format!("it last ran on {node}, and the fault is on this node"),
         };
         return Finding::new(ProblemKind::GroupOutOfSight, why)
@@ -338,7 +349,7 @@ fn on_silent_node(owner: &NodeStatus, group: &GroupStatus, seen: ProblemInput<'_
         Some(no_proof) => because(found, &no_proof).next(format!(
             "first check {node} (console, network). If it is running, repair its `crmd`, or the network or firewall of either node. \
              Only if it is dead: cut its power, then `crm confirm-dead {node}`, after which {} starts GROUPS. \
-             DANGER: if {node} still runs then, both run GROUPS",
+             DANGER: if {node} is in fact running, GROUPS will run on two nodes at once",
             successor(group, owner, status)
         )),
         None if are_all_other_copies_stale(group, node) => {
@@ -406,9 +417,17 @@ fn nowhere(group: &GroupStatus, seen: ProblemInput<'_>) -> Finding {
     let excluded = exclusions(group);
     if !excluded.is_empty() && excluded.len() == group.verdicts.len() {
         let found = down(obstacles(&excluded, status));
-        let next = match group.stale_marks.is_empty() {
-            true => ways_out(group, &excluded, status),
-            false => "bring the node with the newer copy back; `crm why GROUP` names it".to_owned(),
+        // A stale copy can only be repaired from a node that has the newer one.
+        let mut usable = excluded.clone();
+        if !group.stale_marks.is_empty() {
+            usable.retain(|other| {
+                !group.stale_marks.contains_key(&other.node)
+                    && !matches!(other.obstacle, Obstacle::NotPreferred { .. })
+            });
+        }
+        let next = match usable.is_empty() {
+            false => ways_out(group, &usable, status),
+            true => "bring the node with the newer copy back; `crm why GROUP` names it".to_owned(),
         };
         return found.next(next + &after("; ", stale_advice(group).as_deref()));
     }
@@ -420,8 +439,12 @@ fn nowhere(group: &GroupStatus, seen: ProblemInput<'_>) -> Finding {
     } else if let Some(owner) = group.owner.as_ref().filter(|_| !group.ending) {
         format!("node {owner} has not begun the start yet")
     } else if let Some(Reason::AwaitsPreferred { node }) = group.reasons.0.first() {
-        return down(group.reason.clone())
-            .next(format!("bring {node} up, or wait: after `initdead` another node starts GROUP"));
+        return down(format!(
+            "the cluster has just started, and gives its preferred node {node} time to boot"
+        ))
+        .next(format!(
+            "start {node}, or wait: another node starts GROUP when that time (`initdead`) is over"
+        ));
     } else if group.reason.is_empty() {
         "the coordinator has not placed it yet".to_owned()
     } else {

@@ -119,7 +119,7 @@ pub enum ProblemKind {
     NodeNotVoting(NodeId),
     #[error("node {0} is in standby")]
     NodeStandby(NodeId),
-    #[error("node {0} refused a reload")]
+    #[error("`crmd` on node {0} refused a reload, and keeps running as before")]
     ReloadRefused(NodeId),
     #[error("two machines run as node {node}{}", if *.is_local { ", and this is the second one" } else { "" })]
     DuplicateNode { node: NodeId, is_local: bool },
@@ -139,7 +139,7 @@ pub enum ProblemKind {
     ServiceNotSetUp { service: ServiceId },
     #[error("service {service} has no primary")]
     NoPrimary { service: ServiceId },
-    #[error("the commits of service {service} wait for a standby")]
+    #[error("writes to service {service} hang, because no synchronous standby confirms them")]
     CommitsWait { service: ServiceId },
     #[error("service {service} has no standby that can take over")]
     NoStandby { service: ServiceId },
@@ -160,7 +160,11 @@ pub enum ProblemKind {
     #[error("the nodes of service {service} differ in {}", names(.settings, NAMED))]
     SettingsDiffer { service: ServiceId, settings: Vec<String> },
     /// `lacks_service`: one of the needs is an everywhere service.
-    #[error("{group} runs on {node} without a healthy {}", names(.needs, NAMED))]
+    #[error(
+        "{group} {} on {node} without a healthy {}",
+        if *.lacks_service { "cannot serve its clients" } else { "runs" },
+        names(.needs, NAMED)
+    )]
     NeedsUnmet { group: GroupId, node: NodeId, needs: Vec<String>, lacks_service: bool },
     #[error("service {service} is not healthy on {}", names(.nodes, NAMED))]
     ServiceUnhealthy { service: ServiceId, nodes: Vec<NodeId> },
@@ -168,13 +172,13 @@ pub enum ProblemKind {
     ServiceStopped { service: ServiceId },
     #[error("service {service} is being restarted on {}", names(.nodes, NAMED))]
     ServiceRestarting { service: ServiceId, nodes: Vec<NodeId> },
-    #[error("service {service} still has its earlier definition on {}", names(.nodes, NAMED))]
+    #[error("the last edit of service {service} has not reached {}", names(.nodes, NAMED))]
     ServiceOutdated { service: ServiceId, nodes: Vec<NodeId>, waits_for: Option<NodeId> },
-    #[error("{group} still runs by its earlier definition on {node}")]
+    #[error("{group} still runs with its previous configuration on {node}")]
     ChangeWaits { group: GroupId, node: NodeId },
     #[error("the move of {group} to {node} has not begun")]
     MoveWaits { group: GroupId, node: NodeId },
-    #[error("a planned move of {group} would not be prepared or drained")]
+    #[error("a planned move of {group} would be less smooth than configured")]
     MoveFault { group: GroupId },
     #[error("`crm reboot` is under way")]
     Rebooting,

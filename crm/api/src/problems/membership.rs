@@ -21,31 +21,38 @@ fn duplicate(found: &Duplicate, status: &Status) -> ClusterProblem {
     let duplicate =
         ClusterProblem::new(ProblemKind::DuplicateNode { node: node.clone(), is_local });
     let problem = match &found.first {
-        Some(first) if is_local => {
-            duplicate
-                .why(format!(
-                    "the cluster uses {}, so this one, {second}, runs no groups and does not vote",
-                    instance(first)
-                ))
-                .next("if this is a clone or a restored backup, `systemctl disable --now crmd` here. If it replaces the other machine, switch that one off")
-        }
-        Some(first) => duplicate
+        Some(first) if is_local => duplicate
             .why(format!(
-                "the cluster uses {}; {second} gets no vote and no groups",
+                "the cluster uses {}, so this one runs no groups and does not vote",
                 instance(first)
             ))
-            .next("stop `crmd` on the clone or restored backup; `crm status` on each machine shows which one it is. For a replacement, switch the old machine off"),
+            .next(
+                "if this is a clone or a restored backup, `systemctl disable --now crmd` \
+                 here. If it replaces the other machine, switch that one off",
+            ),
+        Some(first) => duplicate
+            .why(format!("the cluster uses {}, and ignores {second}", instance(first)))
+            .next(
+                "stop `crmd` on the clone or restored backup; `crm status` on each machine shows \
+                 which one it is. For a replacement, switch the old machine off",
+            ),
         None => ClusterProblem::new(ProblemKind::ReplacementWaits(node.clone()))
-            .why(format!("{second} ran beside the first one, which is silent but not proved off"))
-            .next(format!("only if the first machine is off for good: `crm confirm-dead {node}`")),
+            .why(format!(
+                "the old machine is silent, but may still be running, so the cluster \
+                 ignores {second}"
+            ))
+            .next(format!(
+                "only if the old machine is off for good: `crm confirm-dead {node}`, \
+                 which lets the new one join"
+            )),
     };
     problem.node(node)
 }
 
 fn instance(instance: &DaemonInstance) -> String {
     let uptime = instance.uptime.map(|span| lasting(Duration::from_micros(span.as_micros())));
-    let uptime = uptime.map(|uptime| format!(" (machine up for {uptime})")).unwrap_or_default();
-    format!("daemon instance {}{uptime}", instance.incarnation)
+    let uptime = uptime.map(|uptime| format!(" that has been up for {uptime}")).unwrap_or_default();
+    format!("the machine{uptime} (daemon instance {})", instance.incarnation)
 }
 
 fn one_way(found: &OneWayLink) -> ClusterProblem {
@@ -54,6 +61,7 @@ fn one_way(found: &OneWayLink) -> ClusterProblem {
         .node(to)
         .why(format!("{to} does not receive the heartbeats of {from}, while its own arrive"))
         .next(format!(
-            "check the firewall on {to}, which must let UDP port {port} in, then the outgoing rules on {from} and any firewall between the two"
+            "check the firewall on {to}, which must let UDP port {port} in, then the outgoing \
+             rules on {from} and any firewall between the two"
         ))
 }

@@ -269,9 +269,12 @@ fn warning(warning: &Warning, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
         Warning::ConfigNotApplied { node } => {
             let what =
                 format!("cluster.yaml on node {node} differs from the configuration in force");
-            Some(ClusterProblem { what, ..problem }.node(node).why("the edit has no effect").next(format!(
-                "on {node}, either `crm apply` shows the changes and puts them in force, or `crm config > /etc/crm/cluster.yaml` discards them"
-            )))
+            Some(ClusterProblem { what, ..problem }.node(node).why("the edit has no effect").next(
+                format!(
+                    "on {node}, either `crm apply` shows the changes and puts them in force, \
+                     or `crm config > /etc/crm/cluster.yaml` discards them"
+                ),
+            ))
         }
         Warning::ConfigNotWritten { node } => {
             Some(problem.node(node).why("an edit of it would undo newer changes").next(format!(
@@ -280,17 +283,34 @@ fn warning(warning: &Warning, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
             )))
         }
         Warning::RoleDisputed { role, .. } => Some(
-            problem.why("groups that follow that role stay where they are").next(format!(
-                "stop the server whose data are stale; `crm events` shows which became {role} last"
+            problem.why("their data may diverge, and no group is moved meanwhile").next(format!(
+                "stop the stale server with its own tools. That is usually the former {role}; \
+                 `crm events` shows the changes of role"
             )),
         ),
         Warning::FencingFailed { node, .. } => Some(problem.node(node).next(format!(
-            "check {node}, then repair the device or the network to it; if {node} is still silent then, the cluster switches it off and takes over by itself. Only if it is certainly off: `crm confirm-dead {node}`"
+            "check {node}, then repair the device or the network to it; if {node} is still \
+             silent then, the cluster switches it off and takes over by itself. \
+             Only if it is certainly off: `crm confirm-dead {node}`"
         ))),
+        Warning::AwaitsNewerState { nodes } => Some(
+            problem.next(format!("start {}, or repair the links", formatting::names(nodes, NAMED))),
+        ),
+        Warning::WitnessOneWay { .. } => {
+            Some(problem.next("open the witness's UDP port in the firewall of its machine"))
+        }
+        Warning::WitnessNotVoting { .. } => Some(
+            problem.next("if this lasts, `crm witness status` on the witness's machine shows why"),
+        ),
+        Warning::WitnessStoreAwaited { .. } => Some(problem.next(
+            "wait a minute; if this lasts, the other node is running, so repair the links to it",
+        )),
         Warning::WitnessStoreLost { .. }
         | Warning::WitnessStoreRefused { .. }
         | Warning::WitnessStoreReset { .. }
-        | Warning::WitnessStoreNotReached { .. } => witness_store::advise(problem, warning, seen.status),
+        | Warning::WitnessStoreNotReached { .. } => {
+            witness_store::advise(problem, warning, seen.status)
+        }
         _ => Some(problem),
     }
 }

@@ -86,13 +86,23 @@ fn without_needs(group: &GroupStatus, status: &Status) -> Option<ClusterProblem>
     let first = needs.first()?;
     let mut all = status.everywhere.iter().chain(&status.checks);
     let reports = &all.find(|need| need.name == *first)?.nodes;
+    let cause = reports.get(node).map(|report| clause(&report.reason, WHY_CHARS));
+    let cause = cause.filter(|cause| !cause.is_empty()).map(|cause| cause + "; ");
+    let next = match status.everywhere.iter().find(|service| service.name == *first) {
+        Some(service) if service.stopped_by_operator => format!("`crm start {first}`"),
+        Some(_) => format!("repair {first} on {node}, then `crm clear {first}` starts it at once"),
+        None => format!("repair what check {first} tests on {node}"),
+    };
     let why = if status.in_maintenance(&group.id) {
         "nothing moves during maintenance".to_owned()
     } else if !status.complete {
         "nothing moves without a coordinator".to_owned()
     } else if reports.values().all(|report| report.state == NeedState::Failed) {
         let nodes = Vec::from_iter(reports.keys());
-        format!("{first} fails on every reachable node ({}), so it stays", names(&nodes, NAMED))
+        format!(
+            "{first} fails on every reachable node ({}), so a move would not help",
+            names(&nodes, NAMED)
+        )
     } else {
         "it stays until another node can run it with all that it needs".to_owned()
     };
@@ -100,6 +110,7 @@ fn without_needs(group: &GroupStatus, status: &Status) -> Option<ClusterProblem>
     let (id, node) = (group.id.clone(), node.clone());
     let kind =
         ProblemKind::NeedsUnmet { group: id.clone(), node: node.clone(), needs, lacks_service };
-    let problem = ClusterProblem::new(kind).node(&node).why(why).next(format!("`crm why {id}`"));
-    Some(ClusterProblem { groups: vec![id], next_after_why: Some(String::new()), ..problem })
+    let why = cause.unwrap_or_default() + &why;
+    let problem = ClusterProblem::new(kind).node(&node).why(why).next(next);
+    Some(ClusterProblem { groups: vec![id], ..problem })
 }

@@ -53,25 +53,43 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
             off(new(ProblemKind::NodeSilent), node, since, seen)
         }
         NodeState::Dead if is_deaf => new(ProblemKind::NodeOff)
-            .why("it was switched off because it receives no heartbeats, and such a node would fence this side")
-            .next("switch it on if it is still off, and correct its firewall; it rejoins by itself"),
+            .why(
+                "it received no heartbeats, probably because of its firewall, and was fenced \
+                 before it could fence the working nodes",
+            )
+            .next(
+                "switch it on if it is still off, and correct its firewall; it rejoins by itself",
+            ),
         NodeState::Lost if is_left_on(node, seen) => new(ProblemKind::NodeSilent)
-            .why("it is in standby, so it is left on until this node needs a decision")
-            .next("finish the work there first; any command that changes the cluster fences it"),
+            .why("it is in standby and runs nothing, so it has not been fenced")
+            .next(
+                "bring it back first: a command that changes the cluster, such as `crm apply`, \
+                 would power it off",
+            ),
         NodeState::Lost => {
             let mut lost = silent_node(new(ProblemKind::NodeSilent), node, seen);
             let failed = node.fencing_failure().is_some();
-            let step = if failed { "fencing is tried again" } else { "its fencing device switches it off" };
-            lost.awaits = node
-                .switched_off_in
-                .map(|span| format!("{step} in {}", left(span.as_micros())));
+            let step = if failed {
+                "fencing is tried again"
+            } else {
+                "its fencing device switches it off"
+            };
+            lost.awaits =
+                node.switched_off_in.map(|span| format!("{step} in {}", left(span.as_micros())));
             lost
         }
         // A drill sends the same order as `crm fence`, and only to a node in standby.
-        NodeState::Dead if node.standby && ran("fence", FENCING_TAKES, node, since, seen).is_some() => {
+        NodeState::Dead
+            if node.standby && ran("fence", FENCING_TAKES, node, since, seen).is_some() =>
+        {
             new(ProblemKind::NodeOff)
-                .why(format!("{}, or a drill that does so", ran("fence", FENCING_TAKES, node, since, seen).unwrap_or_default()))
-                .next(format!("switch it on unless the drill did; `crm online {id}` when it is back"))
+                .why(format!(
+                    "{}, or a drill that does so",
+                    ran("fence", FENCING_TAKES, node, since, seen).unwrap_or_default()
+                ))
+                .next(format!(
+                    "switch it on unless the drill did; `crm online {id}` when it is back"
+                ))
         }
         NodeState::Dead => off(new(ProblemKind::NodeOff), node, since, seen),
         NodeState::Unseen | NodeState::Left if node.switched_off_in.is_some() => {
@@ -88,24 +106,30 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
                 "no heartbeat has arrived from it since this node's `crmd` started{}",
                 links::finding(id, seen).map(|it| format!("; {it}")).unwrap_or_default()
             ))
-            .next("switch it on if it is off; otherwise `systemctl start crmd` there, or check its network"),
+            .next(
+                "switch it on if it is off; otherwise `systemctl start crmd` there, or check its \
+                 network",
+            ),
         NodeState::Left if is_being_rebooted(seen.status, id) => {
             new(ProblemKind::NodeLeft).why("it is its turn in `crm reboot`").next(AWAIT_REBOOT)
         }
         NodeState::Left => new(ProblemKind::NodeLeft)
             .why(match seen.background.order("leave", id.as_str()) {
-                Some(order) if order.by.contains('(') => format!("{} ran `crm leave` there; nothing failed", order.by),
+                Some(order) if order.by.contains('(') => {
+                    format!("{} ran `crm leave` there; nothing failed", order.by)
+                }
                 _ => "its `crmd` was stopped cleanly, as at a shutdown; nothing failed".to_owned(),
             })
-            .next(format!("when the work on {id} is done, `systemctl start crmd` there brings it back{}", then_online(node))),
+            .next(format!(
+                "when the work on {id} is done, `systemctl start crmd` there brings it back{}",
+                then_online(node)
+            )),
         // The line about the quorum says what this node waits for.
         NodeState::Joining if Some(id) == seen.status.node.as_ref() && !seen.status.quorum => {
             return None;
         }
-        NodeState::Joining => {
-            new(ProblemKind::NodeJoining)
-                .next("if that lasts: `crm status` there shows what it waits for")
-        }
+        NodeState::Joining => new(ProblemKind::NodeJoining)
+            .next("if that lasts: `crm status` there shows what it waits for"),
         NodeState::Online if !node.voter && !node.never_votes && votes_elsewhere(seen) => {
             // With one of these warnings, waiting does not restore the node's vote. The warning has
             // its own line.
@@ -117,7 +141,8 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
                 return node.standby.then(|| standby(node, seen));
             }
             new(ProblemKind::NodeNotVoting)
-                .why("it came back recently, and votes again after `rejoin_after`")
+                .why("it gets its vote once it has been reachable for `rejoin_after`")
+                .next("wait; no command is needed")
         }
         NodeState::Online if node.standby => return Some(standby(node, seen)),
         NodeState::Online => return None,
@@ -226,11 +251,21 @@ fn silent_node(found: ClusterProblem, node: &NodeStatus, seen: ProblemInput<'_>)
     let why = match history.and_then(NodeHistory::last_words) {
         Some(report) => format!("its last report was that {report}"),
         None if answers => "its machine still answers ping, so it is overloaded, its `crmd` has \
-            ended or hangs, or its heartbeats are lost on the way".to_owned(),
-        None if node.fencing_failure().is_some() => "its fencing device fails too, so both may have lost their power or network; this node cannot tell".to_owned(),
-        None if finding.is_some() && links::are_own_links_up(seen) => "it does not answer ping either, while this node's own interfaces are up. Most likely it has lost power or crashed; a fault of the network on its side looks the same".to_owned(),
-        None if finding.is_some() => "it does not answer ping either, so probably the machine is off or hangs, or the network to it has failed".to_owned(),
-        None => "the machine, its `crmd` or the network between the two has failed, and this node cannot tell which".to_owned(),
+            ended or hangs, or its heartbeats are lost on the way"
+            .to_owned(),
+        None if node.fencing_failure().is_some() => "its fencing device fails too, so the machine \
+            may have lost its power or network"
+            .to_owned(),
+        None if finding.is_some() && links::are_own_links_up(seen) => "it does not answer ping \
+            either, while this node's own interfaces are up. Most likely it has lost power or \
+            crashed; a fault of the network on its side looks the same"
+            .to_owned(),
+        None if finding.is_some() => "it does not answer ping either, so probably the machine is \
+            off or hangs, or the network to it has failed"
+            .to_owned(),
+        None => "the machine, its `crmd` or the network between the two has failed, and this node \
+            cannot tell which"
+            .to_owned(),
     };
     found.why(why).next(match history.and_then(|it| it.last_report.as_ref()) {
         Some(LastReport::Exited { .. }) => format!("`systemctl start crmd` on {}", node.id),
@@ -239,11 +274,20 @@ fn silent_node(found: ClusterProblem, node: &NodeStatus, seen: ProblemInput<'_>)
              has ended or hangs; otherwise check that its heartbeats can get here",
             node.id
         ),
-        _ if quorum::is_minority(seen.status) && seen.devices.iter().any(|it| it.node == node.id && it.checkable) => format!(
-            "`crm fence-drill {}` asks its fencing device whether it has power, and switches nothing. If it has, check its `crmd`, the network and the firewalls",
-            node.id
-        ),
-        _ => "check the machine and `systemctl status crmd` there; if both run, check the network and the firewalls of both nodes".to_owned(),
+        _ if quorum::is_minority(seen.status)
+            && seen.devices.iter().any(|it| it.node == node.id && it.checkable) =>
+        {
+            format!(
+                "`crm fence-drill {}` asks its fencing device whether it has power, and switches \
+                 nothing. If it has, check its `crmd`, the network and the firewalls",
+                node.id
+            )
+        }
+        _ => {
+            "check the machine and `systemctl status crmd` there; if `crmd` is running, check the \
+             network and the firewalls of both nodes"
+                .to_owned()
+        }
     })
 }
 

@@ -52,7 +52,8 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
                 );
             }
             _ => {
-                "fix that first; the other nodes may be well, and `crm status` there shows what runs"
+                "repair this node first; the other nodes may be well, and `crm status` there shows \
+                 what runs"
             }
         };
         return Some(problem.why(cause.to_string()).next(next));

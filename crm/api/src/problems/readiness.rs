@@ -53,7 +53,10 @@ fn setup_faults(status: &Status) -> Vec<ClusterProblem> {
                 group,
                 finding: fault.reason.clone(),
             };
-            let problem = ClusterProblem::new(kind).node(node).why(&fault.reason).next(&fault.help);
+            let problem = ClusterProblem::new(kind)
+                .node(node)
+                .why(&fault.reason)
+                .next(format!("on {node}: {}", fault.help));
             all.push(ClusterProblem { groups, ..problem });
         }
     }
@@ -86,11 +89,15 @@ fn line(
             let mut states = status.groups.iter().filter_map(|group| group.readiness.get(id));
             let older_release = states.any(|state| *state == Readiness::Unsupported);
             let why = match older_release {
-                true => "the check needs this release there and on the coordinator",
+                true => {
+                    "that node or the coordinator runs an older release of crm, which has no \
+                     readiness checks"
+                }
                 false => "its readiness checks are under way",
             };
             ClusterProblem::new(ProblemKind::ReadinessUnknown { groups, node, older_release })
                 .why(why)
+                .next(if older_release { "upgrade all nodes" } else { "" })
         }
         Some(fault @ ReadinessFault::SecondCopy { resource }) => {
             let is_lost = status.nodes.iter().any(|it| it.id == *id && it.state == NodeState::Lost);
@@ -100,7 +107,10 @@ fn line(
                     && group.stale_marks.contains_key(id)
             });
             let why = match is_former_owner {
-                true => "it is left from an early takeover, and can complete no write",
+                true => {
+                    "another node has taken over (`early_takeover`), and this old copy is harmless \
+                     because its writes are blocked"
+                }
                 false => "the cluster did not start it there",
             };
             let next = match status.maintenance {

@@ -92,7 +92,11 @@ fn findings(group: &GroupStatus, status: &Status) -> Vec<ClusterProblem> {
             FindingLevel::Note => ProblemKind::DataNote { group, resource, nodes, finding },
             _ => ProblemKind::DataRisk { group, resource, nodes, finding },
         };
-        ClusterProblem::new(kind).why(&it.text)
+        let next = match it.level {
+            FindingLevel::Note => "check that this is intended",
+            _ => "correct that; after an edit of DRBD's file, run `drbdadm adjust` on each node",
+        };
+        ClusterProblem::new(kind).why(&it.text).next(next)
     });
     problems.collect()
 }

@@ -88,24 +88,36 @@ fn without_primary(
     let other = latest.map_or("NODE", |(node, _)| node.as_str());
     if let Some(failure) = start_failure.and_then(|copy| copy.problem.as_ref()) {
         let problem = ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
-            .why(format!("on {old}, {}; {other} may lack its last writes", clause(failure, WHY_CHARS)))
+            .why(format!(
+                "on {old}, {}; {other} may lack its last writes",
+                clause(failure, WHY_CHARS)
+            ))
             .next(format!(
-                "repair the server on {old}, and run `crm clear {id}`; or `crm service promote {id} {other}` gives up what {other} lacks"
+                "repair the server on {old}, and run `crm clear {id}`; or `crm service promote \
+                 {id} {other}` makes {other} the primary, and loses the writes that it lacks"
             ));
         return Some(problem);
     }
     if let Some(holder) = blocking_holder(managed) {
         let problem = ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
-            .why(format!("some commits may be only on {old} and {holder} ({})", state(managed, holder)))
+            .why(format!(
+                "some commits may be only on {old} and {holder} ({holder}: {})",
+                state(managed, holder)
+            ))
             .next(format!(
-                "bring {old} or {holder} back; only if their data are gone for good, `crm service promote {id} {other}` gives up what {other} lacks"
+                "bring {old} or {holder} back; only if their data are gone for good, `crm service \
+                 promote {id} {other}` makes {other} the primary, and loses the writes that it \
+                 lacks"
             ));
         return Some(problem);
     }
     let problem = ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
-        .why(format!("the newest data are those of node {old}, and no standby that has them runs"))
+        .why(format!(
+            "{old} has the newest data, and no running standby is known to have all of them"
+        ))
         .next(format!(
-            "bring {old} back; only if its data are gone for good, `crm service promote {id} {other}` gives up what {other} lacks"
+            "bring {old} back; only if its data are gone for good, `crm service promote {id} \
+             {other}` makes {other} the primary, and loses the writes that it lacks"
         ));
     Some(problem)
 }
@@ -125,15 +137,19 @@ fn without_standby(
         !managed.asynchronous.contains(node) && !managed.never_promote.contains(node)
     };
     let problem = if commits_wait(managed) {
-        ClusterProblem::new(ProblemKind::CommitsWait { service: id.clone() })
-            .next("bring the standby back, or apply `sync: on` to go on without it")
+        ClusterProblem::new(ProblemKind::CommitsWait { service: id.clone() }).next(
+            "bring the standby back; or, to accept writes without one, change `sync: \
+             required` to `sync: on` in cluster.yaml and run `crm apply`",
+        )
     } else if others().any(is_meant_to) && !others().any(|node| can_take_over(managed, node)) {
         let repair = match can_copy(managed) {
             true => "`crm service rejoin` copies it anew",
             false => OWN_TOOLS,
         };
-        ClusterProblem::new(ProblemKind::NoStandby { service: id.clone() })
-            .next(format!("`crm service status {id}`; wait while a standby copies or catches up; if it does not stream, check that it can reach the primary's port; {repair}"))
+        ClusterProblem::new(ProblemKind::NoStandby { service: id.clone() }).next(format!(
+            "`crm service status {id}`; wait while a standby copies or catches up; \
+             if it does not stream, check that it can reach the primary's port; {repair}"
+        ))
     } else {
         return None;
     };
@@ -172,7 +188,10 @@ fn standbys_behind(
         ClusterProblem::new(ProblemKind::StandbyBehind { service: id.clone(), node: node.clone() })
             .node(node)
             .why(state(managed, node))
-            .next(format!("`crm service status {id}`; wait while it copies or catches up; if it cannot, {repair}"))
+            .next(format!(
+                "`crm service status {id}`; wait while it copies or catches up; if it \
+                 cannot, {repair}"
+            ))
     };
     wanted.map(|node| &node.id).filter(is_behind).map(problem).collect()
 }
@@ -196,10 +215,11 @@ fn of_copy(id: &ServiceId, managed: &ManagedStatus, node: &NodeId) -> Vec<Cluste
         let why = match managed.sync {
             SyncMode::Off => "the failover lost them, and the node keeps their rows or their WAL",
             _ => {
-                "they never reached the standby, so no client was told of success, unless an operator forced the takeover"
+                "the new primary lacks them. After an automatic failover that is harmless, because \
+                 their clients never saw them succeed; after a forced one they are lost writes"
             }
         };
-        add(what, why, format!("`crm service lost {id}` on {node}"));
+        add(what, why, format!("`crm service lost {id}` on {node} lists them"));
     }
     // A standby that is in sync has received them by now.
     let is_safe = managed.nodes.iter().any(|other| {

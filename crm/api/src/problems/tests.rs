@@ -186,7 +186,8 @@ fn a_silent_owner_is_switched_off_soon_or_needs_a_word() {
     let told = "web may be down: beta ran it and is silent; no fencing device is configured to switch beta off, so the cluster \
                 waits for you. Next: first check beta (console, network). If it is running, repair \
                 its `crmd`, or the network or firewall of either node. Only if it is dead: cut its power, then `crm confirm-dead beta`, after which \
-                alpha starts web. DANGER: if beta still runs then, both run web";
+                alpha starts web. DANGER: if beta is in fact running, web will run on two nodes at \
+                once";
     assert_eq!(lines(&status)[0], told);
 }
 
@@ -603,4 +604,69 @@ fn a_reboot_does_not_excuse_a_lost_disk_of_the_serving_node() {
         let degraded = found.iter().find(|it| matches!(it.kind, ProblemKind::GroupDegraded { .. }));
         assert_eq!(degraded.map(|it| it.urgency() != Gravity::Note), Some(has_lost_disk));
     }
+}
+
+#[test]
+fn a_device_is_unusable_since_its_first_failure_and_not_since_its_last_success() {
+    use crm_core::data::status::event::EventData;
+    let status = Status { node: Some("alpha".into()), ..status(Vec::new()) };
+    let device = serde_json::json!({"node": "beta", "level": 1, "agent": "fence_ipmilan",
+        "checkable": true, "proved_secs": 300, "problem": "no route"});
+    let devices = [serde_json::from_value(device).expect("a device")];
+    let lasts = |background: &Annotations| {
+        let (down_since, now) = (&DownSince::new(), Duration::from_secs(1000));
+        let seen = ProblemInput { status: &status, devices: &devices, down_since, background, now };
+        Vec::from_iter(problems(seen).iter().map(|problem| problem.lasts_secs))
+    };
+    let mut background = Annotations::default();
+    assert_eq!(lasts(&background), [None]);
+
+    for (at, error) in [(940, "timed out"), (970, "no route")] {
+        let (device, agent) = ("1".to_owned(), "fence_ipmilan".to_owned());
+        let event = EventData::DeviceUnreachable {
+            node: "beta".into(),
+            device,
+            agent,
+            error: error.to_owned(),
+        };
+        let at = Duration::from_secs(at);
+        crate::node_history::update(&mut background.nodes, &"alpha".into(), &event, at);
+    }
+    assert_eq!(lasts(&background), [Some(60)]);
+}
+
+#[test]
+fn a_group_without_a_current_copy_names_the_command_for_the_node_that_has_one() {
+    use crm_core::data::status::{Reason, Reasons};
+    let stale = Obstacle::Stale { reason: "it was disconnected".to_owned() };
+    let group = GroupStatus {
+        phase: GroupPhase::Stopped,
+        verdicts: vec![Verdict::excluded("alpha".into(), Obstacle::Standby, None), unable(stale)],
+        stale_marks: [("beta".into(), "it was disconnected".to_owned())].into(),
+        reasons: Reasons(vec![Reason::OnlyStaleCopies]),
+        ..GroupStatus::new("db".into())
+    };
+    let mut status = status(vec![group]);
+    status.nodes[0].standby = true;
+    let next = &found(&status)[0].next;
+    assert!(next.starts_with("`crm online alpha`; only if"), "{next}");
+    assert!(next.contains("`crm promote --stale beta db`"), "{next}");
+}
+
+#[test]
+fn many_equal_risks_of_the_configuration_share_a_line() {
+    let risk = |line| crm_core::model::ConfigRisk {
+        line,
+        what: format!("g{line} is unsafe"),
+        why: "it has no effect".to_owned(),
+        help: "remove it".to_owned(),
+    };
+    let with =
+        |count| Status { config_risks: (1..=count).map(risk).collect(), ..status(Vec::new()) };
+    assert_eq!(lines(&with(2)).len(), 2);
+    let merged = lines(&with(40));
+    assert!(
+        matches!(&merged[..], [one] if one.contains("lines 1, 2, 3, 4, 5 and 35 more")),
+        "{merged:?}"
+    );
 }

@@ -12,9 +12,11 @@ pub(super) fn advise(
 ) -> Option<ClusterProblem> {
     match warning {
         Warning::WitnessStoreLost { node, fault, .. }
-        | Warning::WitnessStoreRefused { node, fault, .. } => {
-            Some(problem.node(node).next(format!("{}; `crm check` on {node} tests the store", remedy(*fault))))
-        }
+        | Warning::WitnessStoreRefused { node, fault, .. } => Some(
+            problem
+                .node(node)
+                .next(format!("{}; `crm check` on {node} tests the store", remedy(*fault))),
+        ),
         Warning::WitnessStoreNotReached { node, .. } => {
             let is_explained = status.warning_details.iter().any(|other| {
                 matches!(other, Warning::WitnessStoreLost { node: of, .. }
@@ -24,7 +26,8 @@ pub(super) fn advise(
             (!is_explained).then(|| problem.node(node).next(next))
         }
         _ => Some(problem.next(
-            "bring the missing nodes back, if any. The store then gets a new vote automatically. Do not restore its value from a backup",
+            "make sure that all nodes are online; the store then votes again by itself. Do not \
+             restore it from a backup",
         )),
     }
 }

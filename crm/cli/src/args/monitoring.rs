@@ -37,7 +37,7 @@ pub(crate) struct Why {
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
-    /// Also show the version of the cluster state that made each decision
+    /// Also show the evidence and the state version of each decision
     #[arg(long)]
     pub(crate) verbose: bool,
 }

@@ -5,7 +5,7 @@ use crate::args::{Check, NodePaths};
 use crate::daemon_client::Session;
 use crate::fence_timings;
 use crate::output::{Failure, Output, counted};
-use crate::render::tie_wait;
+use crate::render::{self, repeats, tie_wait};
 use crate::steps::drbd_review;
 use crate::steps::this_machine::this_machine;
 use crate::steps::witness_store::StoreCheck;
@@ -37,7 +37,7 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
     let errors = count(Severity::Error);
     let is_accepted = checked.cluster.is_some()
         && store.as_ref().is_none_or(|store| store.severity() != Some(Severity::Error));
-    let mut not_ready = not_ready(place, checked.cluster.as_ref());
+    let mut not_ready = not_ready(place, checked.cluster.as_ref(), &here);
     let drbd = checked.cluster.as_ref().map(drbd_review::warnings).unwrap_or_default();
     // This node reports its own file to the cluster too.
     not_ready.retain(|line| !drbd.iter().any(|finding| line.ends_with(finding)));
@@ -85,8 +85,10 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         if !budgets.is_empty() {
             output.line("failover budget, from the last sign of life to the start elsewhere:")?;
         }
-        for budget in &budgets {
-            output.line(format!("  {budget}"))?;
+        for (budget, others) in
+            repeats::merged(&budgets, |budget| Some((&budget.group, budget.to_string())))
+        {
+            output.line(format!("  {budget}{others}"))?;
         }
         let advice = match (&snapshot, &checked.cluster) {
             (Some(snapshot), _) => tie_wait::advice(&snapshot.devices, &snapshot.status),
@@ -118,16 +120,21 @@ fn is_virtual() -> bool {
 }
 
 /// What the readiness checks of the running cluster have found, if the file describes that cluster.
-fn not_ready(place: &NodePaths, cluster: Option<&Cluster>) -> Vec<String> {
+fn not_ready(place: &NodePaths, cluster: Option<&Cluster>, here: &Here) -> Vec<String> {
     use ProblemKind::{DataRisk, LargeDatagramsLost, NodeUnfit, NotReady, SecondCopy, SetupFault};
     let snapshot = Session::open(place).and_then(|mut session| session.snapshot()).ok();
     let snapshot = snapshot.filter(|it| cluster.is_some_and(|own| own.name == it.status.cluster));
     let problems = snapshot.as_ref().map(|snapshot| snapshot.problems()).unwrap_or_default();
     let own_node = snapshot.as_ref().and_then(|snapshot| snapshot.status.node.as_ref());
+    let groups = snapshot.iter().flat_map(|snapshot| &snapshot.status.groups);
+    let with_commands = Vec::from_iter(groups.filter(|group| !group.with_validate.is_empty()));
     let found = problems.iter().filter(|it| {
-        // This command has just made these checks itself.
-        if matches!(&it.kind, SetupFault { node, .. } if Some(node) == own_node) {
-            return false;
+        // This command has just checked this node's set-up itself, but runs no `validate` command.
+        if let SetupFault { node, finding, .. } = &it.kind
+            && Some(node) == own_node
+        {
+            return with_commands.iter().any(|group| it.groups.contains(&group.id))
+                && here.mismatches.iter().all(|mismatch| mismatch.what != *finding);
         }
         matches!(
             it.kind,
@@ -139,7 +146,8 @@ fn not_ready(place: &NodePaths, cluster: Option<&Cluster>) -> Vec<String> {
                 | LargeDatagramsLost { .. }
         )
     });
-    found.map(|problem| problem.line(None)).collect()
+    let merged = render::problems::merged(found).into_iter();
+    merged.map(|(problem, others)| problem.line(None) + &others).collect()
 }
 
 /// The same, with the watchdog device and the daemon's measurements.

@@ -42,10 +42,11 @@ pub(super) fn confirm_dead(
     if overrides && !status.quorum {
         say(override_risks(status));
     }
+    let option = format!("--i-am-certain {node}");
     let typed = match args.i_am_certain {
         Some(typed) => typed,
-        None if switches_off => question("type the node's name to switch it off: ")?,
-        None => question("type the node's name to confirm that it is powered off: ")?,
+        None if switches_off => question("type the node's name to switch it off: ", &option)?,
+        None => question("type the node's name to confirm that it is powered off: ", &option)?,
     };
     if typed.trim() != node {
         return Err(Failure::refused("the name does not match", "nothing was changed"));
@@ -92,9 +93,12 @@ fn confirm_dead_risks(node: &str, silent: Option<Span>, has_coordinator: bool) -
         format!("Its groups will start elsewhere, without any data that only {node} has.")
     } else {
         format!(
-            "There is no coordinator: this side would continue with its own copy of the cluster state. What {node} has acknowledged\nsince the two last \
-             ran together may be lost: operators' changes, and its data.\n\
-             Switch {node} on again only while it can reach this node. Otherwise it may continue by itself."
+            "There is no coordinator, so this node continues with its own data and cluster state.\n\
+             Nothing is lost if its copies were in sync, and {node} has been off since they lost \
+             contact.\n\
+             Otherwise the writes and the configuration changes that only {node} has may be lost.\n\
+             Switch {node} on again only when it can reach this node, or it may start the groups \
+             too."
         )
     };
     format!(

@@ -55,6 +55,7 @@ pub(super) fn run(
         Some(typed) => typed.clone(),
         None => question(
             "type the name of the group to discard the writes that only the other copies have: ",
+            &format!("--i-am-certain {group}"),
         )?,
     };
     if typed.trim() != group.as_str() {

@@ -1,5 +1,6 @@
 //! `crm report`: one archive with the configuration, status, history, logs and versions of all nodes, without secrets.
 
+use crate::addresses::Addresses;
 use crate::args::{NodePaths, Report};
 use crate::output::{Failure, Output, say};
 use crate::steps::this_machine::own_name;
@@ -94,8 +95,14 @@ fn collect(place: &NodePaths, patience: Duration) -> Result<(ReportFiles, String
         summary.push_str("witness: not asked; run `crm witness status` there\n");
     }
     if let Some(snapshot) = &snapshot {
-        let text =
-            render::status::draw(snapshot, &snapshot.problems(), true, true, &Output::plain());
+        let text = render::status::draw(
+            snapshot,
+            &snapshot.problems(),
+            &Addresses::new(),
+            true,
+            true,
+            &Output::plain(),
+        );
         files.insert("status.txt".to_owned(), redactor.text(&text));
     }
     let at = crm_api::rfc3339(local_time::now());

@@ -1,5 +1,6 @@
 //! `crm status`.
 
+use crate::addresses::addresses;
 use crate::args::{NodePaths, Status as Args};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output};
@@ -48,8 +49,15 @@ pub(crate) fn run(place: &NodePaths, args: Args, output: &mut Output) -> Result<
                 sockets,
             })?;
         } else {
-            let mut text =
-                render::status::draw(&snapshot, &problems, args.all, args.verbose, output);
+            let addresses = addresses(&mut session);
+            let mut text = render::status::draw(
+                &snapshot,
+                &problems,
+                &addresses,
+                args.all,
+                args.verbose,
+                output,
+            );
             if !devices.is_empty() {
                 text.push('\n');
                 text.push_str(&render::devices::draw(devices, status, output));

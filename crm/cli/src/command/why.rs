@@ -1,6 +1,7 @@
 //! `crm why GROUP`: where it is and why, what every node could do, and what led here. With a node: why it is not there.
 //! For a service or check that runs on every node: its state on each.
 
+use crate::addresses::addresses;
 use crate::args::{NodePaths, Why};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output};
@@ -13,7 +14,8 @@ use crm_core::data::status::{GroupStatus, NeedStatus, NodeStatus, Status};
 const TOLD: usize = 3;
 
 pub(crate) fn run(place: &NodePaths, args: &Why, output: &mut Output) -> Result<Exit, Failure> {
-    let snapshot = Session::open(place)?.snapshot()?;
+    let mut session = Session::open(place)?;
+    let snapshot = session.snapshot()?;
     let group = match find(&snapshot, &args.group) {
         Ok(group) => group,
         Err(failure) => {
@@ -32,11 +34,20 @@ pub(crate) fn run(place: &NodePaths, args: &Why, output: &mut Output) -> Result<
     } else if args.json {
         output.json(group)?;
     } else {
+        let address = addresses(&mut session).remove(&group.id);
         let mut outages = OutageLog::new(TOLD);
         for event in history(place, None, false)? {
             outages.tell(&event?);
         }
-        output.text(&render::why::draw(group, &snapshot, &outages, args.verbose, output))?;
+        let address = address.as_deref();
+        output.text(&render::why::draw(
+            group,
+            address,
+            &snapshot,
+            &outages,
+            args.verbose,
+            output,
+        ))?;
     }
     Ok(Exit::Done)
 }

@@ -33,8 +33,8 @@ pub(crate) fn draw(checks: &[DeviceCheck], status: &Status, output: &Output) -> 
 
 fn row(check: &DeviceCheck, online: bool) -> Vec<String> {
     let proved = match (&check.problem, check.proved_secs) {
-        (Some(problem), Some(secs)) => format!("NOT since {}: {problem}", ago(secs)),
-        (Some(problem), None) => format!("NEVER: {problem}"),
+        (Some(problem), Some(secs)) => format!("FAILED, last passed {}: {problem}", ago(secs)),
+        (Some(problem), None) => format!("FAILED, never passed: {problem}"),
         (None, Some(secs)) => ago(secs),
         (None, None) if !check.checkable => "none: no `check` is configured".to_owned(),
         (None, None) => "not yet asked".to_owned(),
@@ -83,9 +83,9 @@ mod tests {
     fn device_shows_its_problem_or_the_age_of_its_last_check() {
         assert_eq!(row(&check(), true)[2..], ["3 min ago", "on"]);
         let lost = DeviceCheck { problem: Some("no route".to_owned()), ..check() };
-        assert_eq!(row(&lost, true)[2], "NOT since 3 min ago: no route");
+        assert_eq!(row(&lost, true)[2], "FAILED, last passed 3 min ago: no route");
         let never = DeviceCheck { proved_secs: None, ..lost };
-        assert_eq!(row(&never, true)[2], "NEVER: no route");
+        assert_eq!(row(&never, true)[2], "FAILED, never passed: no route");
         let off = DeviceCheck { on: Some(false), ..check() };
         assert_eq!((&*row(&off, false)[3], &*row(&off, true)[3]), ("off", "was off"));
         let blind = DeviceCheck { checkable: false, proved_secs: None, on: None, ..check() };

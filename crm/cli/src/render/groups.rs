@@ -1,24 +1,28 @@
 //! The table of groups. Of many only those stand there that do not simply run, below a count of all.
 
 use super::table::table;
+use crate::addresses::Addresses;
 use crate::group_state::{GroupState, is_running, other_copies};
 use crate::output::{Output, Tone};
 use crm_api::formatting::{clause, names};
 use crm_api::{Annotations, degradations, impairment, is_left_broken, is_served, progress, runs};
 use crm_collections::SortedMap;
 use crm_core::data::packet::GroupPhase;
-use crm_core::data::status::{GroupStatus, Reason, Reasons, Status};
+use crm_core::data::status::{Exclusion, GroupStatus, Obstacle, Reason, Reasons, Status};
 
 /// So many are all shown.
 const ALL_SHOWN: usize = 20;
 /// Of more than that, so many of those that do not run.
 const ODD_SHOWN: usize = 10;
 /// The whole reason stands in `crm why`.
-const REASON_CHARS: usize = 70;
+const REASON_CHARS: usize = 100;
+/// Enough for one address of each family. `crm why` has all of them.
+const ADDRESS_CHARS: usize = 58;
 
 pub(super) fn draw(
     status: &Status,
     background: &Annotations,
+    addresses: &Addresses,
     all: bool,
     output: &Output,
 ) -> String {
@@ -26,7 +30,13 @@ pub(super) fn draw(
         return "  no groups are configured\n".to_owned();
     }
     if all || status.groups.len() <= ALL_SHOWN {
-        return rows(&status.groups.iter().collect::<Vec<_>>(), status, background, output);
+        return rows(
+            &status.groups.iter().collect::<Vec<_>>(),
+            status,
+            background,
+            addresses,
+            output,
+        );
     }
     let odd: Vec<&GroupStatus> =
         status.groups.iter().filter(|group| !is_running(group, status)).collect();
@@ -43,7 +53,7 @@ pub(super) fn draw(
     );
     if !odd.is_empty() {
         let shown: Vec<&GroupStatus> = odd.iter().copied().take(ODD_SHOWN).collect();
-        text.push_str(&rows(&shown, status, background, output));
+        text.push_str(&rows(&shown, status, background, addresses, output));
     }
     text
 }
@@ -52,25 +62,33 @@ fn rows(
     groups: &[&GroupStatus],
     status: &Status,
     background: &Annotations,
+    addresses: &Addresses,
     output: &Output,
 ) -> String {
+    let has_address = groups.iter().any(|group| addresses.contains_key(&group.id));
     let rows: Vec<Vec<String>> = groups
         .iter()
         .map(|group| {
             let owner = group.owner.as_ref().map_or("-".to_owned(), ToString::to_string);
             let reason = clause(&in_short(group, status, background), REASON_CHARS);
-            vec![
-                group.id.to_string(),
-                match is_impaired(group, status) {
-                    true => "not served".to_owned(),
-                    false => GroupState::of(group, status).word().to_owned(),
-                },
-                owner,
-                reason,
-            ]
+            let state = match is_impaired(group, status) {
+                true => "not served".to_owned(),
+                false => GroupState::of(group, status).word().to_owned(),
+            };
+            let address = addresses.get(&group.id).map_or("-", String::as_str);
+            let address = has_address.then(|| clause(address, ADDRESS_CHARS));
+            [group.id.to_string(), state, owner]
+                .into_iter()
+                .chain(address)
+                .chain([reason])
+                .collect()
         })
         .collect();
-    table(&["GROUP", "STATE", "NODE", "WHY"], &rows, |row, column, cell| {
+    let heading: &[&str] = match has_address {
+        true => &["GROUP", "STATE", "NODE", "ADDRESS", "WHY"],
+        false => &["GROUP", "STATE", "NODE", "WHY"],
+    };
+    table(heading, &rows, |row, column, cell| {
         let tone = groups.get(row).map_or(Tone::Faint, |group| match group.phase {
             _ if is_impaired(group, status) => Tone::Bad,
             _ if is_running(group, status) => Tone::Good,
@@ -106,8 +124,21 @@ fn in_short(group: &GroupStatus, status: &Status, background: &Annotations) -> S
             let nodes: Vec<_> = group.failures.keys().collect();
             format!("no node can run it: it failed on {}", names(&nodes, 3))
         }
-        _ => reason(group, status, background),
+        None => obstacles(group).unwrap_or_else(|| reason(group, status, background)),
+        Some(_) => reason(group, status, background),
     }
+}
+
+/// Why no node can run the group. The causes come first, because the table cuts a long text.
+fn obstacles(group: &GroupStatus) -> Option<String> {
+    let Reason::NoNode { excluded } = group.reasons.0.first()? else { return None };
+    let describe = |exclusion: &Exclusion| match &exclusion.obstacle {
+        Obstacle::NotEligible { reason } => {
+            format!("on {}, {}", exclusion.node, clause(reason, REASON_CHARS))
+        }
+        _ => clause(&exclusion.to_string(), REASON_CHARS),
+    };
+    (!excluded.is_empty()).then(|| names(&Vec::from_iter(excluded.iter().map(describe)), 3))
 }
 
 /// Why it is where it is. Where placement has nothing to change, people want to know whether it runs well.
@@ -163,6 +194,22 @@ mod tests {
     }
 
     #[test]
+    fn the_table_shows_addresses_and_why_no_node_is_eligible() {
+        let obstacle = Obstacle::NotEligible { reason: "its disk is Outdated".into() };
+        let excluded = vec![Exclusion { node: "alpha".into(), obstacle, colocated: None }];
+        let reasons = Reasons(vec![Reason::NoNode { excluded }]);
+        let groups = vec![GroupStatus { reasons, ..GroupStatus::new("db".into()) }];
+        let status = Status { groups, ..Status::default() };
+        let drawn = |addresses: &Addresses| {
+            draw(&status, &Annotations::default(), addresses, false, &Output::plain())
+        };
+
+        let table = drawn(&Addresses::from_iter([("db".into(), "192.0.2.7".to_owned())]));
+        assert!(table.contains("192.0.2.7  on alpha, its disk is Outdated"), "{table}");
+        assert!(!drawn(&Addresses::new()).contains("ADDRESS"));
+    }
+
+    #[test]
     fn two_hundred_groups_fit_a_screen() {
         let group = |number: usize| GroupStatus {
             owner: Some("alpha".into()),
@@ -176,11 +223,14 @@ mod tests {
         let nodes = vec![NodeStatus::new("alpha".into(), NodeState::Online)];
         let groups = (0..200).map(group).collect();
         let status = Status { nodes, groups, ..Status::default() };
-        let drawn = draw(&status, &Annotations::default(), false, &Output::new());
+        let drawn =
+            draw(&status, &Annotations::default(), &Addresses::new(), false, &Output::new());
         assert!(drawn.starts_with("200 groups: 180 running, 20 stopped"), "{drawn}");
         assert!(drawn.lines().count() <= ODD_SHOWN + 2, "{drawn}");
         assert_eq!(
-            draw(&status, &Annotations::default(), true, &Output::new()).lines().count(),
+            draw(&status, &Annotations::default(), &Addresses::new(), true, &Output::new())
+                .lines()
+                .count(),
             201
         );
     }

@@ -8,6 +8,7 @@ pub(crate) mod nagios;
 pub(crate) mod needs;
 pub(crate) mod plan;
 pub(crate) mod problems;
+pub(crate) mod repeats;
 pub(crate) mod services;
 pub(crate) mod status;
 pub(crate) mod table;

@@ -11,12 +11,14 @@ pub(crate) fn draw(cluster: &str, problems: &[ClusterProblem], output: &Output) 
     if problems.is_empty() {
         return output.tone(Tone::Good, &format!("cluster {cluster} has no problems")) + "\n";
     }
+    let problems = merged(problems);
     let shown = if problems.len() > LINES_MAX { LINES_MAX - 1 } else { problems.len() };
     let mut text = String::new();
-    for (index, problem) in problems.iter().enumerate().take(shown) {
-        let problem = &without_repeated_advice(problem, &problems[..index]);
+    for (index, (problem, others)) in problems.iter().enumerate().take(shown) {
+        let above = problems.iter().take(index).map(|(other, _)| *other);
+        let problem = &without_repeated_advice(problem, above);
         let code = output.tone(Tone::Faint, &format!("[{}]", problem.kind.code()));
-        text.push_str(&format!("{} {code}\n", marked_line(problem, output)));
+        text.push_str(&format!("{}{others} {code}\n", marked_line(problem, output)));
     }
     if problems.len() > shown {
         let more = problems.len() - shown;
@@ -26,14 +28,28 @@ pub(crate) fn draw(cluster: &str, problems: &[ClusterProblem], output: &Output) 
 }
 
 /// The problems that follow from a lost quorum all have its long advice.
-fn without_repeated_advice(problem: &ClusterProblem, above: &[ClusterProblem]) -> ClusterProblem {
+fn without_repeated_advice<'a>(
+    problem: &ClusterProblem,
+    mut above: impl Iterator<Item = &'a ClusterProblem>,
+) -> ClusterProblem {
     let has_it = |other: &ClusterProblem| {
         matches!(other.kind, ProblemKind::NoQuorum { .. }) && other.next == problem.next
     };
-    match above.iter().any(has_it) {
+    match above.any(has_it) {
         true => ClusterProblem { next: "restore the quorum (above)".to_owned(), ..problem.clone() },
         false => problem.clone(),
     }
+}
+
+/// The problems, of which those that many groups share appear once, with a note about the others.
+pub(crate) fn merged<'a>(
+    problems: impl IntoIterator<Item = &'a ClusterProblem>,
+) -> Vec<(&'a ClusterProblem, String)> {
+    super::repeats::merged(problems, |problem| {
+        let ClusterProblem { gravity, what, why, next, groups, .. } = problem;
+        let [group] = &groups[..] else { return None };
+        Some((group, format!("{gravity:?} {what}: {why}: {next}")))
+    })
 }
 
 /// The problem's line after `DOWN`, `RISK` or `NOTE`.

@@ -24,7 +24,7 @@ pub(super) fn draw(status: &Status, background: &Annotations, output: &Output) -
                 service.id.to_string(),
                 node.to_string(),
                 role(service, answer).to_owned(),
-                answer.since.map(ago).unwrap_or_default(),
+                answer.since.filter(|_| answer.role.is_some()).map(ago).unwrap_or_default(),
                 service.managed.as_ref().map_or_else(
                     || words(answer),
                     |all| server_state(&service.id, all, node, background),
@@ -59,7 +59,7 @@ fn server_state(
 }
 
 fn role<'a>(service: &ServiceStatus, answer: &'a RoleAnswer) -> &'a str {
-    answer.role.as_deref().unwrap_or(if service.managed.is_some() { "none" } else { "unknown" })
+    answer.role.as_deref().unwrap_or(if service.managed.is_some() { "-" } else { "unknown" })
 }
 
 /// All that is known of a managed service.

@@ -2,6 +2,7 @@
 
 use super::groups;
 use super::table::table;
+use crate::addresses::Addresses;
 use crate::output::{Output, Tone};
 use crm_api::{ClusterProblem, Snapshot, formatting, is_successor};
 use crm_collections::SortedMap;
@@ -14,17 +15,19 @@ const GROUPS_BESIDE: usize = 6;
 pub(crate) fn draw(
     snapshot: &Snapshot,
     problems: &[ClusterProblem],
+    addresses: &Addresses,
     all: bool,
     verbose: bool,
     output: &Output,
 ) -> String {
     let problems = super::problems::draw(&snapshot.status.cluster, problems, output);
-    format!("{problems}\n{}", draw_cluster(snapshot, all, verbose, output))
+    format!("{problems}\n{}", draw_cluster(snapshot, addresses, all, verbose, output))
 }
 
 /// Everything below the problems.
 pub(crate) fn draw_cluster(
     snapshot: &Snapshot,
+    addresses: &Addresses,
     all: bool,
     verbose: bool,
     output: &Output,
@@ -39,7 +42,7 @@ pub(crate) fn draw_cluster(
     text.push_str(&format!("protection: {}\n{}\n", status.protection, takeovers(status)));
     text.push_str(&nodes(status, output));
     text.push('\n');
-    text.push_str(&groups::draw(status, &snapshot.background, all, output));
+    text.push_str(&groups::draw(status, &snapshot.background, addresses, all, output));
     text.push_str(&super::services::draw(status, &snapshot.background, output));
     text.push_str(&super::needs::draw(status, output));
     text

@@ -23,6 +23,7 @@ const MENTIONED_CHARS: usize = 100;
 
 pub(crate) fn draw(
     group: &GroupStatus,
+    address: Option<&str>,
     snapshot: &Snapshot,
     outages: &OutageLog,
     verbose: bool,
@@ -53,6 +54,7 @@ pub(crate) fn draw(
         "  {}\n",
         short(&super::groups::reason(group, &snapshot.status, &snapshot.background))
     ));
+    text.extend(address.map(|address| format!("  address: {address}\n")));
     text.push_str(&how_it_came(group, &snapshot.status, outages));
     text.push_str(&super::services::followed(group, &snapshot.status, &snapshot.background));
     text.push_str(&super::needs::of_group(group, &snapshot.status));
@@ -136,11 +138,10 @@ pub(crate) fn draw(
     if !group.resources.is_empty() {
         text.push_str(&format!("\n{}", resources(group, snapshot)));
     }
-    section(
-        &mut text,
-        "decisions, newest last",
-        group.decision_details.iter().map(|past| short(&decision(past, verbose))),
-    );
+    let newest = group.decision_details.last();
+    let decisions = group.decision_details.iter();
+    let decisions = decisions.map(|past| decision(past, verbose, verbose || Some(past) == newest));
+    section(&mut text, "decisions, newest last", decisions.map(|line| short(&line)));
     text
 }
 
@@ -296,11 +297,13 @@ fn word(phase: ResourcePhase) -> &'static str {
     }
 }
 
-/// Renders a decision with its main reason, followed by a line of evidence for each node.
-fn decision(decision: &Decision, verbose: bool) -> String {
+/// Renders a decision with its main reason, and optionally a line of evidence for each node.
+fn decision(decision: &Decision, verbose: bool, with_evidence: bool) -> String {
     let mut text = if verbose { format!("version {}: ", decision.stamp) } else { String::new() };
     text += &decision.change;
     text.extend(decision.reasons.0.first().map(|reason| format!(": {reason}")));
-    text.extend(decision.evidence.iter().map(|line| format!("\n      {line}")));
+    if with_evidence {
+        text.extend(decision.evidence.iter().map(|line| format!("\n      {line}")));
+    }
     text
 }

@@ -7,15 +7,16 @@ use std::io::{BufRead, IsTerminal};
 
 /// Asks a yes/no question. Fails if there is no terminal.
 pub(crate) fn agreed(text: &str) -> Result<bool, Failure> {
-    let answer = question(&format!("{text} [y/N] "))?;
+    let answer = question(&format!("{text} [y/N] "), "--yes")?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
-pub(crate) fn question(text: &str) -> Result<String, Failure> {
+/// Asks for a line. `option` is the way to give the same answer on the command line.
+pub(crate) fn question(text: &str, option: &str) -> Result<String, Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(
             "this command needs a confirmation, but there is no terminal to ask on",
-            "see this command's --help for the option that confirms without a prompt",
+            format!("to confirm, pass {option}"),
         ));
     }
     eprint(text);
@@ -31,7 +32,7 @@ pub(crate) fn confirm_if_in_use<'a>(
 ) -> Result<(), Failure> {
     let used = groups.into_iter().find_map(|group| Some((&group.id, group.in_use.as_ref()?)));
     let Some((group, users)) = used.filter(|_| !waiting.yes) else { return Ok(()) };
-    confirm_blocked_stop(&format!("group {group} could not be stopped: {users}"))
+    confirm_blocked_stop(&format!("a stop of group {group} would fail now: {users}"))
 }
 
 pub(super) fn confirm_blocked_stop(why: &str) -> Result<(), Failure> {

@@ -71,8 +71,9 @@ pub(crate) fn wait(
 /// Describes a group's place in a few words.
 fn place_of(group: &GroupStatus) -> String {
     match &group.owner {
-        Some(owner) if group.phase == GroupPhase::Stopped && !group.ending => {
-            format!("{}: not yet started on {owner}", group.id)
+        // During a move, the owner may still be the node that the group has left.
+        Some(_) if group.phase == GroupPhase::Stopped && !group.ending => {
+            format!("{}: waiting to start", group.id)
         }
         Some(owner) => format!("{}: {} on {owner}", group.id, phase(group.phase)),
         None => format!("{}: {}", group.id, phase(group.phase)),
@@ -130,6 +131,6 @@ mod tests {
             ..GroupStatus::new("web".into())
         };
         assert_eq!(place_of(&on_beta(true)), "web: stopped on beta");
-        assert_eq!(place_of(&on_beta(false)), "web: not yet started on beta");
+        assert_eq!(place_of(&on_beta(false)), "web: waiting to start");
     }
 }

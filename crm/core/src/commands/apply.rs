@@ -54,7 +54,7 @@ pub(super) fn apply(
 
     if parsed.node(&view.env.id).is_none() {
         return Err(refused(
-            format!("node {} coordinates and is not in this configuration", view.env.id),
+            format!("this file removes node {}, which is the coordinator", view.env.id),
             "stop crmd there first, then apply from another node",
         ));
     }
@@ -125,22 +125,22 @@ pub(super) fn apply(
     if let Some((group, resource, node)) = stale_copy_at_stake(cluster, &parsed, next) {
         return Err(refused(
             format!(
-                "the copy of group {group} on node {node} lacks writes, and this changes its \
-                 resource {resource}: which copy is stale would be forgotten"
+                "resource {resource} of group {group} cannot be changed while its copy on node \
+                 {node} is stale, because the cluster would then take that copy for a good one"
             ),
             &format!(
-                "bring that copy up to date first (`crm drbd status`), or apply without it: \
-                 {group} with `only_preferred` and not on {node}"
+                "bring that copy up to date first (`crm drbd status`); or keep {group} off {node}, \
+                 with `only_preferred: true` and a `prefer` without {node}"
             ),
         ));
     }
     if let Some((from, to)) = data_moved_in_maintenance(&had, &parsed, next) {
         return Err(refused(
             format!(
-                "the replicated data of group {from} would pass to group {to} only after the \
-                 maintenance, and a copy that falls behind meanwhile would not be marked as stale"
+                "replicated data cannot move from group {from} to group {to} during a maintenance, \
+                 because a copy that falls behind meanwhile would not be marked as stale"
             ),
-            "end the maintenance first",
+            "run `crm maintenance off` first",
         ));
     }
     if let Some(group) = data_dropped_in_maintenance(cluster, &parsed, next) {
@@ -149,14 +149,14 @@ pub(super) fn apply(
                 "group {group} would go on writing its replicated data during the maintenance, \
                  and a copy that falls behind meanwhile would not be marked as stale"
             ),
-            "end the maintenance first",
+            "run `crm maintenance off` first",
         ));
     }
     if let Some((group, left)) = overfull(had, &parsed, next) {
         return Err(refused(
             format!(
-                "group {group} may still run {left} resources of earlier definitions, more than \
-                 are kept"
+                "earlier edits have removed or changed {left} resources of group {group} that have \
+                 not stopped yet, and the cluster cannot keep track of more"
             ),
             &format!(
                 "let them stop first (`crm maintenance off`, `crm clear {group}`), and apply again"

@@ -28,7 +28,7 @@ pub(super) fn command_for_service(
     Some(match command {
         Command::Start { .. } => {
             next.intents.stopped.remove(id);
-            Ok(format!("service {id} may run"))
+            Ok(format!("the start of service {id} is requested"))
         }
         Command::Stop { .. } => {
             next.intents.stopped.insert(id.clone());

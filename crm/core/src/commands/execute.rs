@@ -140,13 +140,13 @@ pub(crate) fn carry_out(
             if next.intents.stopped.remove(&group) {
                 check_copies_again(next);
             }
-            Ok(format!("group {group} may run"))
+            Ok(format!("the start of group {group} is requested"))
         }
         Command::Stop { group } => {
             known_group(&cluster, &group)?;
             next.intents.pins.remove(&group);
             next.intents.stopped.insert(group.clone());
-            Ok(format!("group {group} is to stop and stay down"))
+            Ok(format!("the stop of group {group} is requested; it stays down until `crm start`"))
         }
         Command::Restart { group } => {
             known_group(&cluster, &group)?;
@@ -174,7 +174,7 @@ pub(crate) fn carry_out(
             if let Some(run) = next.reboot.as_mut().filter(|it| it.node() == Some(&node)) {
                 run.owns_standby = false;
             }
-            Ok(format!("node {node} is to run nothing"))
+            Ok(format!("node {node} is in standby; its groups will move away"))
         }
         Command::Online { node } => {
             known_node(&cluster, &node)?;
@@ -195,8 +195,9 @@ pub(crate) fn carry_out(
         }
         Command::Maintain { group, on, lasts } => match view.too_old_for(CHANGES_MINOR) {
             Some((old, _)) => Err(refused(
-                format!("node {old} has not shown that it knows the maintenance of one group"),
-                "upgrade it, or use `crm maintenance on` for the whole cluster",
+                format!("node {old} may be too old for the maintenance of a single group"),
+                "upgrade crm there and start crmd, or use `crm maintenance on` for the whole \
+                 cluster",
             )),
             None => {
                 maintain(maintenance, next, &cluster, &group, on.then_some(Maintenance { lasts }))

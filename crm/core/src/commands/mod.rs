@@ -493,9 +493,9 @@ fn take_confirmation(
             let other = view.not_yet_overridden().into_iter().find(|other| other != node)?;
             Some(Outcome::NoQuorum {
                 reason: format!(
-                    "node {node} is noted as dead, but {other} is silent too: if it is off, run \
-                     `crm confirm-dead {other} --override-quorum` on this node within \
-                     {OVERRIDE_HOLDS}"
+                    "the confirmation for {node} is accepted, but {other} is silent too and needs \
+                     one as well: if it is off, run `crm confirm-dead {other} --override-quorum` \
+                     on this node within {OVERRIDE_HOLDS}"
                 ),
             })
         }

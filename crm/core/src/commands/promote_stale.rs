@@ -35,7 +35,7 @@ pub(super) fn promote_stale(
     let is_starting = state.is_some_and(|state| state.phase == GroupPhase::Starting);
     if let Some(owner) = next.owner(&group).filter(|owner| **owner != node || !is_starting) {
         return Err(refused(
-            format!("group {group} is granted to node {owner}"),
+            format!("group {group} may still run on node {owner}"),
             &format!("if {owner} is off for good: `crm confirm-dead {owner}`"),
         ));
     }
@@ -85,10 +85,10 @@ pub(super) fn promote_stale(
     if let Some(better) = better {
         return Err(refused(
             format!(
-                "node {better} is reachable, and its copy of group {group} is not known to be \
-                 stale"
+                "node {better} is reachable and may have a newer copy of group {group}, so use \
+                 that one"
             ),
-            &format!("`crm why {group}` shows what it waits for"),
+            &format!("`crm why {group}` shows why the group does not start there"),
         ));
     }
 

@@ -31,9 +31,16 @@ pub(super) fn begin(
     if let Some((node, _)) = view.too_old_for(PLANNED_MINOR) {
         return Err(refused(format!("node {node} does not know `crm reboot`"), "upgrade it first"));
     }
-    if intents.maintenance.is_some() || !intents.maintained.is_empty() || intents.cluster_stopped {
-        let why = "no group is moved in a maintenance, or while the cluster is stopped";
-        return Err(refused(why.to_owned(), "end that first, or reboot by hand"));
+    if intents.cluster_stopped {
+        let why = "the cluster is stopped, so no group can be moved for a reboot";
+        return Err(refused(why.to_owned(), "run `crm start --all` first, or reboot by hand"));
+    }
+    if intents.maintenance.is_some() || !intents.maintained.is_empty() {
+        let why = "a maintenance is on, so groups cannot be moved for a reboot";
+        return Err(refused(
+            why.to_owned(),
+            "end it with `crm maintenance off`, or reboot by hand",
+        ));
     }
 
     let remaining = only.map_or_else(|| all().cloned().collect(), |node| vec![node]);
@@ -66,7 +73,7 @@ pub(super) fn cancel(view: View<'_>, next: &mut Record, out: &mut Outbox<Effect>
     let is_busy = matches!(run.step, RebootStep::Updating | RebootStep::Rebooting);
     if is_busy && !std::mem::replace(&mut run.is_cancelled, true) {
         next.reboot = Some(run);
-        return "the run ends after its present step; cancel again to stop waiting for that";
+        return "the reboot ends after its present step; to end it at once, cancel again";
     }
     out.event(begin_step(next, run, RebootStep::Cancelled));
     "the reboot is cancelled; a stop or a command that has begun goes on"

@@ -71,8 +71,10 @@ fn check_options(
         && (options.force || options.revert_after.is_some())
     {
         return Err(refused(
-            format!("node {node} has not shown that it knows `--force` and `--revert-on-failure`"),
-            "upgrade it, or apply without that option",
+            format!(
+                "node {node} may be too old for the options `--force` and `--revert-on-failure`"
+            ),
+            "upgrade crm there and start crmd, or apply without the option",
         ));
     }
     if new.digest == record.config.digest {
@@ -125,7 +127,11 @@ fn refuse_irreversible_move(old: &Cluster, new: &Cluster) -> Result<(), Outcome>
             let mut givers = earlier.new_since(&later, resource).into_iter();
             if let Some(from) = givers.find(|it| previous.is_some() || new.group(it).is_some()) {
                 return Err(refused(
-                    format!("resource {} could not return from {to} to {from}", resource.id),
+                    format!(
+                        "this edit could not be reverted automatically, because it moves resource \
+                         {} from group {from} to group {to}",
+                        resource.id
+                    ),
                     "apply that move by itself, without `--revert-on-failure`",
                 ));
             }

@@ -61,7 +61,9 @@ pub(super) fn change_service(
             if ledger.primary == *node
                 && (step == ServiceStep::Init || ledger.rollback.is_none()) =>
         {
-            Ok(format!("the data of service {id} on node {node} count already"))
+            Ok(format!(
+                "nothing to change: service {id} is already set up, with node {node} as its primary"
+            ))
         }
         (ServiceStep::Init, Some(ledger)) => Err(refused(
             format!("service {id} is set up, and its primary is node {}", ledger.primary),
@@ -83,8 +85,11 @@ pub(super) fn change_service(
         }
         (ServiceStep::Restart, Some(ledger)) => {
             if let Some((old, _)) = view.too_old_for(KNOWS_RESTART) {
-                let reason = format!("node {old} has not shown that it can restart a standby");
-                return Err(refused(reason, "start crmd there, in this version"));
+                let reason = format!("node {old} may be too old to restart a standby");
+                return Err(refused(
+                    reason,
+                    "make sure that crmd runs there, and upgrade it if it is older",
+                ));
             }
             if ledger.primary == *node || !ledger.is_served() {
                 return Err(refused(
@@ -98,8 +103,11 @@ pub(super) fn change_service(
         (ServiceStep::Renew, Some(ledger)) => {
             if ledger.primary == *node || !(ledger.is_served() || ledger.promotions.is_empty()) {
                 return Err(refused(
-                    format!("no other node than {node} is a running primary of service {id}"),
-                    &format!("a new copy needs one; see `crm service status {id}`"),
+                    format!(
+                        "service {id} has no running primary on another node, so {node} has \
+                         nothing to copy from"
+                    ),
+                    &format!("see `crm service status {id}`"),
                 ));
             }
             ledger.renew.insert(node.clone(), stamp);
@@ -132,7 +140,10 @@ pub(super) fn change_service(
             }
             ledger.force(node, service, stamp);
             forget_failures(next, id, node);
-            Ok(format!("the data of service {id} on node {node} count from now on"))
+            Ok(format!(
+                "node {node} becomes the primary of service {id}, and the other nodes will follow \
+                 its data"
+            ))
         }
     }
 }
@@ -146,8 +157,9 @@ pub(super) fn begin_restart_run(
     timeout: Span,
 ) -> Result<String, Outcome> {
     if let Some((old, _)) = view.too_old_for(KNOWS_RESTART_RUNS) {
-        let reason = format!("node {old} has not shown that it can restart the servers in turn");
-        let hint = "start crmd there, in this version; or run this command on an older node";
+        let reason = format!("node {old} may be too old to restart the servers in turn");
+        let hint = "make sure that crmd runs there, and upgrade it if it is older; or run this \
+            command on an older node";
         return Err(refused(reason, hint));
     }
 
@@ -182,8 +194,11 @@ fn may_adopt(
 ) -> Result<(), Outcome> {
     let id = &service.id;
     if let Some((old, _)) = view.too_old_for(KNOWS_ADOPTION) {
-        let reason = format!("node {old} has not shown that it knows this command");
-        return Err(refused(reason, "start crmd there, in this version"));
+        let reason = format!("node {old} may be too old for this command");
+        return Err(refused(
+            reason,
+            "make sure that crmd runs there, and upgrade it if it is older",
+        ));
     }
 
     let runs = |other: &&NodeId| {
@@ -216,8 +231,11 @@ fn first_ledger(
     copy: &CopyReport,
 ) -> Result<Ledger, Outcome> {
     if let Some((old, _)) = view.too_old_for(MINOR) {
-        let reason = format!("node {old} has not shown that it knows managed services");
-        return Err(refused(reason, "start crmd there, in this version"));
+        let reason = format!("node {old} may be too old for managed services");
+        return Err(refused(
+            reason,
+            "make sure that crmd runs there, and upgrade it if it is older",
+        ));
     }
     let Some(system) = copy.system.as_ref().filter(|_| copy.data == Data::Primary) else {
         let reason = format!("expected the data of a primary on node {node}, found none");

@@ -224,8 +224,10 @@ impl Manager {
                 "done" | "skipped" => Ok(()),
                 other => {
                     let why = self.result(unit);
+                    // `StartUnit` becomes `start`.
+                    let action = verb.trim_end_matches("Unit").to_lowercase();
                     Err(Failure::generic(format!(
-                        "expected systemd's job for {name} to be done, found `{other}` ({why}); see \
+                        "{name} did not {action}: systemd reports `{other}` ({why}); see \
                          `systemctl status {name}`"
                     )))
                 }

@@ -151,7 +151,7 @@ fn i8_with_sync_required_a_commit_waits_and_one_that_was_released_ends_the_failo
     for _ in 0..3 {
         assert_eq!(pair.order(), None, "a commit has not waited");
     }
-    pair.wait_status("apply `sync: on`");
+    pair.wait_status("to `sync: on`");
 
     let session = pair.ask_node("alpha", FIRST_WAITING).expect("a session");
     pair.ask_node("alpha", &format!("KILL QUERY {session}")).expect("released");

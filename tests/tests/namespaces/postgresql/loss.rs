@@ -84,7 +84,7 @@ fn a_copy_that_lacks_commits_is_promoted_only_by_the_operator() {
     pair.lab.wait_running("readers", "alpha");
     pair.wait_for_output("alpha", &["status"], "service pg has no standby that can take over");
     assert_eq!(pair.lab.node("alpha").run("crm", &["status", "--check"]).code, 1);
-    pair.wait_for_output("alpha", &["status"], "commits wait for no standby");
+    pair.wait_for_output("alpha", &["status"], "no synchronous standby");
     pair.sql("alpha", "INSERT INTO t VALUES (1)");
     pair.lab.power_off("alpha");
     // A node in standby switches nothing off, and this device cannot be asked.
@@ -136,7 +136,7 @@ fn with_sync_required_commits_wait_and_a_cancelled_one_raises_an_alarm() {
     pair.lab.node("alpha").crm(&["migrate", "pg"]);
     assert_eq!(pair.wait_for_standby(), ("beta", "alpha"));
     pair.lab.power_off("alpha");
-    pair.wait_for_output("beta", &["status"], "the commits of service pg wait for a standby");
+    pair.wait_for_output("beta", &["status"], "writes to service pg hang");
     assert!(ask(&pair.lab, WRITERS, "INSERT INTO t VALUES (1)").is_err());
     let cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = 'client'";
     assert_eq!(pair.sql("beta", cancel), "t");

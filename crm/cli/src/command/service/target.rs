@@ -3,7 +3,7 @@
 use crate::args::{Consent, NodePaths};
 use crate::daemon_client::Session;
 use crate::output::Failure;
-use crate::steps::confirm::question;
+use crate::steps::confirm::agreed;
 use crm_api::Exit;
 use crm_core::data::command::{Command, ServiceStep};
 use crm_core::data::status::{ManagedStatus, ServiceStatus};
@@ -101,7 +101,7 @@ impl Subject {
 /// Fails unless the operator confirms.
 pub(super) fn agree(consent: Consent, text: &str) -> Result<(), Failure> {
     let asks = !consent.yes && std::io::stdin().is_terminal();
-    if consent.yes || (asks && matches!(question(&format!("{text} [y/N] "))?.trim(), "y" | "yes")) {
+    if consent.yes || (asks && agreed(text)?) {
         return Ok(());
     }
     Err(Failure::refused("this step needs your consent", "answer yes, or add `--yes`"))

@@ -35,6 +35,7 @@ pub(crate) fn run(place: &NodePaths, output: &mut Output) -> Result<Exit, Failur
                 }
                 Update::Key(key) => screen.press(key),
                 Update::Status(status) => screen.show_status(status),
+                Update::Addresses(addresses) => screen.addresses = addresses,
                 Update::History(events) => screen.show_history(&events, output),
                 Update::Event(event) => screen.add_event(&event, output),
                 Update::Resized => {}

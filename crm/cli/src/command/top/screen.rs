@@ -2,6 +2,7 @@
 
 use super::sources::EVENTS_MAX;
 use super::styled_text::{line, shifted, wrap};
+use crate::addresses::Addresses;
 use crate::output::{Output, Tone, counted};
 use crate::{local_time, render};
 use crm_api::{ClusterProblem, Gravity, Snapshot, StampedEvent};
@@ -38,6 +39,7 @@ struct Scroll {
 #[derive(Debug, Default)]
 pub(super) struct Screen {
     snapshot: Option<Snapshot>,
+    pub(super) addresses: Addresses,
     /// Why the last request failed. The snapshot is outdated then.
     error: Option<String>,
     /// Newest first.
@@ -162,7 +164,7 @@ impl Screen {
 
     fn cluster_rows(&self, output: &Output) -> Vec<Line<'static>> {
         let Some(snapshot) = &self.snapshot else { return Vec::new() };
-        let mut text = render::status::draw_cluster(snapshot, true, false, output);
+        let mut text = render::status::draw_cluster(snapshot, &self.addresses, true, false, output);
         if !snapshot.devices.is_empty() {
             text.push('\n');
             text.push_str(&render::devices::draw(&snapshot.devices, &snapshot.status, output));

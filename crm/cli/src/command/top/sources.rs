@@ -1,5 +1,6 @@
 //! The threads that wait for keys, signals and the daemon, so that the screen never does.
 
+use crate::addresses::{Addresses, addresses};
 use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::output::Failure;
@@ -28,6 +29,7 @@ pub(super) enum Update {
     Quit,
     /// The state now, or why it is not known.
     Status(Result<Snapshot, String>),
+    Addresses(Addresses),
     /// Replaces all events.
     History(VecDeque<StampedEvent>),
     Event(StampedEvent),
@@ -77,7 +79,11 @@ fn spawn(
 
 fn send_status(place: &NodePaths, sender: &Sender<Update>) -> Result<(), Failure> {
     let session = Session::open_with_timeout(place, DAEMON_TIMEOUT);
-    let status = session.and_then(|mut session| session.snapshot());
+    let status = session.and_then(|mut session| {
+        let snapshot = session.snapshot()?;
+        let _ = sender.send(Update::Addresses(addresses(&mut session)));
+        Ok(snapshot)
+    });
     let _ = sender.send(Update::Status(status.map_err(|failure| failure.reason)));
     Ok(())
 }

@@ -235,7 +235,7 @@ impl NodeCheck {
             }
             (_, Some(users), _) => (
                 ObjectionKind::CannotStop,
-                format!("{group} could not be stopped on {node}: {users}"),
+                format!("a stop of {group} on {node} would fail now: {users}"),
             ),
             (.., Some(Unchecked::NoAnswer)) => (
                 ObjectionKind::NoAnswer,

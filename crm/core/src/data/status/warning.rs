@@ -19,23 +19,24 @@ pub enum Warning {
     #[error("{reason}")]
     ConfigUnreadable { reason: String },
     #[error(
-        "the store has not answered for {waited:#}: until its disk responds, this node does not \
-         vote, commit or apply changes; after {limit} its daemon exits. Check the kernel log for \
-         disk errors"
+        "the disk with this node's state directory has not answered for {waited:#}, so this node \
+         does not vote or apply changes, and its daemon exits after {limit}. Check the kernel log \
+         for disk errors"
     )]
     DiskStalled { waited: Span, limit: Span },
     #[error(
-        "cluster {cluster} names {}, and not this node, {node}: it runs nothing, and refuses to \
-         confirm a node as dead; to add it, name it in cluster.yaml on a node of the cluster and \
-         run `crm apply` there; if it has another name there, use `crmd --node NAME`; to retire \
-         it, run `systemctl disable --now crmd`",
+        "this node, {node}, is not in the configuration of cluster {cluster} ({}), so it runs \
+         nothing. If it was removed on purpose, run `systemctl disable --now crmd`. Otherwise add \
+         it to cluster.yaml on one of those nodes and run `crm apply` there, or use `crmd --node \
+         NAME` if it has another name there",
         join(.members, ", ")
     )]
     Removed { node: NodeId, cluster: String, members: Vec<NodeId> },
     #[error(
-        "node {by}, which this node does not know, has a newer cluster state: others went on \
-         without this node; decide whose changes to keep, then stop crmd on the other side, empty \
-         its state directory and join it again"
+        "the cluster has continued without this node: node {by}, which this node does not know, \
+         has a newer cluster state. Restore this node's links to the other nodes. If it does not \
+         catch up then, stop crmd here, empty the state directory and run `crm join`, which \
+         discards the changes made on this node"
     )]
     Outdated { by: NodeId },
     #[error("this node has not joined a cluster yet: {reason}")]
@@ -47,13 +48,13 @@ pub enum Warning {
     #[error("no quorum: no heartbeats from {}", join(.nodes, ", "))]
     NodesUnreachable { nodes: Vec<NodeId> },
     #[error(
-        "node {node} is back with another disk and has lost its vote, without which there is no \
-         quorum{}",
+        "node {node} is back with a new or emptied disk, so it cannot vote, and there is no quorum \
+         until its old installation is known to be gone{}",
         regain_vote(.node, *.pair, *.fencing_devices)
     )]
     VoteLostWithDisk { node: NodeId, pair: bool, fencing_devices: bool },
     #[error(
-        "this node started without reaching {}, which may hold newer data; it waits",
+        "this node starts nothing until it has reached {}, which may hold newer data",
         join(.nodes, ", ")
     )]
     AwaitsNewerState { nodes: Vec<NodeId> },
@@ -67,7 +68,7 @@ pub enum Warning {
     FencingFailed { node: NodeId, reason: String },
     #[error("link {link} to node {node} ({address}) is silent")]
     LinkDown { node: NodeId, link: u8, address: String },
-    #[error("{} all claim to be {role} of service {service}", join(.nodes, " and "))]
+    #[error("service {service} has more than one {role}, on {}", join(.nodes, " and "))]
     RoleDisputed { service: ServiceId, role: String, nodes: Vec<NodeId> },
     #[error(
         "node {node} has the key of this cluster and is not in its configuration: name it in \
@@ -80,22 +81,21 @@ pub enum Warning {
     )]
     NotFollowing { node: NodeId },
     #[error(
-        "node {node} came back with an older state than it had, from a backup or a snapshot: it \
-         may have forgotten how it voted, so its vote no longer counts; move its state directory \
-         away, so that it rejoins as a new voter"
+        "node {node} was restored from a backup or a snapshot, so its vote no longer counts. Once \
+         its data are resynchronised, stop crmd there, move its state directory (/var/lib/crm) \
+         away, run `crm join` and start crmd"
     )]
     StateRolledBack { node: NodeId },
     #[error(
-        "the witness at {address} receives no heartbeats from node {node}, although its own \
-         arrive: {}",
+        "the witness at {address} is running, but receives no heartbeats from node {node}: {}",
         margin(*.spare_votes)
     )]
     WitnessOneWay { node: NodeId, address: String, spare_votes: Option<usize> },
     #[error("the witness at {address} does not vote yet: {}", margin(*.spare_votes))]
     WitnessNotVoting { address: String, spare_votes: Option<usize> },
     #[error(
-        "node {node} has not reached the witness at {address} {}: {}; run `crm witness status` \
-         there",
+        "node {node} has not reached the witness at {address} {}: {}; run `crm witness status` on \
+         the witness's machine",
         .silence.map_or("yet".to_owned(), |span| format!("for {span:#}")), margin(*.spare_votes)
     )]
     WitnessLost { node: NodeId, address: String, silence: Option<Span>, spare_votes: Option<usize> },
@@ -142,8 +142,8 @@ pub enum Warning {
         spare_votes: Option<usize>,
     },
     #[error(
-        "the witness store ({location}) was emptied or restored, or its value has another key, so \
-         its vote does not count: {}",
+        "the witness store ({location}) was emptied or restored, or the witness key has changed, \
+         so its vote does not count: {}",
         margin(*.spare_votes)
     )]
     WitnessStoreReset { location: String, spare_votes: Option<usize> },
@@ -152,7 +152,10 @@ pub enum Warning {
          with that vote"
     )]
     WitnessStoreNotReached { node: NodeId, location: String },
-    #[error("this node waits for the witness store's vote: {}", awaited_vote(.holder.as_ref()))]
+    #[error(
+        "this node has no quorum without the witness store's vote: {}",
+        awaited_vote(.holder.as_ref())
+    )]
     WitnessStoreAwaited { holder: Option<NodeId> },
     #[error("cluster.yaml on node {node} is outdated, because crmd could not rewrite it")]
     ConfigNotWritten { node: NodeId },
@@ -170,11 +173,11 @@ fn regain_vote(node: &NodeId, pair: bool, fencing_devices: bool) -> String {
     match (pair, fencing_devices) {
         (false, _) => String::new(),
         (true, true) => {
-            "; switch that machine off until it is shown as proved dead here, then on again".into()
+            format!("; switch {node} off until it is shown as proved dead here, then on again")
         }
         (true, false) => format!(
-            "; switch that machine off, run `crm confirm-dead {node}` when it is shown as lost \
-             here, then switch it on again"
+            "; switch {node} off, run `crm confirm-dead {node}` when `crm status` shows it \
+             as lost, then switch it on again"
         ),
     }
 }
@@ -182,7 +185,7 @@ fn regain_vote(node: &NodeId, pair: bool, fencing_devices: bool) -> String {
 fn awaited_vote(holder: Option<&NodeId>) -> String {
     match holder {
         Some(holder) => {
-            format!("node {holder} uses it, and keeps it for as long as it answers there")
+            format!("node {holder} holds that vote, and keeps it while it can reach the store")
         }
         None => "it has started alone, and takes the vote within half a minute unless another \
                  node answers there"

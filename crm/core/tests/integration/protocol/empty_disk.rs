@@ -23,7 +23,7 @@ fn back_at_once_with_an_empty_disk(config: &str) -> (Lab, NodeId, NodeId) {
     lab.run(Span::secs(60));
     assert_eq!(lab.coordinators(), ["-".to_owned()].into(), "{}", lab.log.join("\n"));
     let told = lab.status(stays.as_str()).warnings.join("\n");
-    assert!(told.contains(&format!("node {emptied} is back with another disk")), "{told}");
+    assert!(told.contains(&format!("node {emptied} is back with a new or emptied disk")), "{told}");
     let word = told.contains(&format!("`crm confirm-dead {emptied}`"));
     assert_eq!(word, config.starts_with("none"), "{told}");
     (lab, stays, emptied)
@@ -43,7 +43,7 @@ fn r18_with_a_device_the_node_must_stay_off_until_it_is_fenced() {
     lab.run(Span::secs(10));
     assert!(both_vote(&lab, &stays), "{}", lab.log.join("\n"));
     let told = lab.status(stays.as_str()).warnings.join("\n");
-    assert!(!told.contains("another disk"), "{told}");
+    assert!(!told.contains("emptied disk"), "{told}");
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn node_with_its_own_cluster_is_warned_that_another_lists_it() {
     apply(&mut lab, "a", 1, "none a b | web@a");
     lab.run(Span::secs(10));
     let told = warnings(&lab, "b");
-    assert!(told.contains("node a") && told.contains("join it again"), "{told}");
+    assert!(told.contains("node a") && told.contains("`crm join`"), "{told}");
     assert_eq!(lab.holders("shop"), ["b"], "what runs goes on");
 }
 
@@ -76,11 +76,11 @@ fn r19_joiner_with_an_unknown_name_gets_the_known_names() {
     lab.run(Span::secs(4));
     let (a, b) = (warnings(&lab, "a"), warnings(&lab, "b"));
     assert!(a.contains("node b has the key") && a.contains("crm apply"), "{a}");
-    assert!(b.contains("names a, and not this node, b"), "{b}");
+    assert!(b.contains("this node, b, is not in the configuration"), "{b}");
     apply(&mut lab, "a", 1, "none a b | web@a");
     lab.run(Span::secs(10));
     assert!(lab.status("a").nodes.iter().all(|node| node.voter), "{}", lab.log.join("\n"));
     let (a, b) = (warnings(&lab, "a"), warnings(&lab, "b"));
-    assert!(!a.contains("has the key") && !b.contains("not this node"), "{a}\n{b}");
+    assert!(!a.contains("has the key") && !b.contains("is not in the configuration"), "{a}\n{b}");
     once(&lab);
 }

@@ -343,7 +343,7 @@ fn h24_promote_stale_serves_the_older_copy_and_bans_the_newer_one() {
     ask(&mut lab, "a", mark("a", "b"));
     let seen = banned(&lab);
     ask(&mut lab, "b", promote_stale(Some(&seen)));
-    assert_eq!(refusal(&lab), "group db is granted to node a");
+    assert_eq!(refusal(&lab), "group db may still run on node a");
     lab.crash(&"a".into());
     lab.run(Span::secs(20));
     assert_eq!(on(&lab, "db"), "", "{:#?}", lab.log);

@@ -53,7 +53,7 @@ fn r19_node_removed_while_off_is_notified_and_refuses_confirm_dead() {
         lab.run(Span::secs(5));
         assert!(knows(&lab, "b"), "{:?}\n{}", lab.status("b").warnings, lab.log.join("\n"));
         let why = lab.status("b").groups[0].reason.clone();
-        assert!(why.contains("and not this node"), "{why}");
+        assert!(why.contains("is not in the configuration of cluster"), "{why}");
         lab.crash(&"a".into());
         // Nor after a boot of its own, when nobody is there to tell it again.
         for boots in [false, true] {
@@ -66,7 +66,7 @@ fn r19_node_removed_while_off_is_notified_and_refuses_confirm_dead() {
             ask(&mut lab, "b", 7, Command::ConfirmDead { node: "a".into() });
             lab.run(Span::secs(20));
             let told = format!("{:?}", lab.replies.last());
-            assert!(told.contains("and not this node"), "{told}");
+            assert!(told.contains("is not in the configuration of cluster"), "{told}");
             assert!(lab.holders("web").is_empty(), "{}", lab.log.join("\n"));
             assert_eq!(lab.coordinators(), ["-".to_owned()].into());
         }

@@ -154,7 +154,7 @@ fn a_restart_of_servers_in_turn_is_refused_until_the_last_node_is_upgraded() {
 
     ask(&mut lab, "b", 1, restart.clone());
     lab.run(Span::secs(2));
-    assert!(refusal(&lab, 1).starts_with("node c has not shown"), "{:?}", lab.replies);
+    assert!(refusal(&lab, 1).starts_with("node c may be too old"), "{:?}", lab.replies);
 
     upgrade(&mut lab, "c");
     let init = Command::Service { group: "db".into(), node: "a".into(), step: ServiceStep::Init };

@@ -295,9 +295,9 @@ events! {
     Info "reboot-ended" RebootEnded { message: String } => "{message}";
     Error "reboot-failed" RebootFailed { message: String } => "{message}";
     Error "config-reverted" ConfigReverted { reason: String }
-        => "the previous configuration is restored: {reason}";
+        => "the edit has failed, so the previous configuration is restored: {reason}";
     Error "config-not-reverted" ConfigNotReverted { reason: String }
-        => "the new configuration has failed, and stays in force: {reason}";
+        => "the new configuration has failed, and stays in force: {reason}. Apply a corrected file";
     Error "start-failed" StartFailed { group: GroupId, resource: ResourceId, reason: String }
         => "{reason}; the group is stopped on this node";
     Error "group-failed" GroupFailed { group: GroupId, resource: ResourceId, reason: String }
