@@ -51,7 +51,7 @@ impl Queue {
     /// waiting alerts are tried.
     pub(crate) fn start(spec: AlertSpec, number: usize, note: Note) -> std::io::Result<Queue> {
         let (jobs, next) = channel();
-        let name = format!("recipient {number} ({})", spec.to);
+        let name = redelivery::name(&spec, number);
         let (waiting, extra) = Default::default();
         let recipient = Arc::new(Recipient { spec: spec.clone(), name, note, waiting, extra });
         let theirs = recipient.clone();

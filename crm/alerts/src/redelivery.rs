@@ -23,6 +23,8 @@ const GIVEN_UP_AFTER: u64 = 86_400 * SECOND;
 pub(crate) enum Task {
     /// With the index of the recipient.
     Try(usize, Box<Alert>),
+    /// The recipient was edited, perhaps to repair it. The alert begins anew under its new id.
+    Resend { id: String, recipient: usize, alert: Box<Alert> },
     /// With the message for the history.
     Drop { id: String, message: String },
 }
@@ -44,6 +46,11 @@ pub(crate) fn id(recipient: &AlertSpec, alert: &Alert) -> String {
 /// All tests of one node's way to a recipient have one name, so a success ends an earlier failure.
 pub(crate) fn test_id(recipient: u32, node: &NodeId) -> String {
     format!("{}test from {node}", prefix(recipient))
+}
+
+/// Names a recipient in the history, without secrets. `number` counts from 1.
+pub(crate) fn name(recipient: &AlertSpec, number: usize) -> String {
+    format!("recipient {number} ({})", recipient.to)
 }
 
 fn prefix(recipient: u32) -> String {
@@ -99,13 +106,19 @@ impl Redelivery {
             if turn == 0 || !is_ours || self.acted.insert(entry.number, turn) == Some(turn) {
                 continue;
             }
-            let reason = match (found, serde_json::from_str::<Alert>(&entry.alert)) {
-                (None, _) => "the recipient was changed or removed",
+            let is_edited = |at: &usize| name(recipients[*at], at + 1) == entry.recipient;
+            let edited = (0..recipients.len()).find(is_edited).filter(|_| found.is_none());
+            let reason = match (found.or(edited), serde_json::from_str::<Alert>(&entry.alert)) {
+                (None, _) => "the recipient was replaced or removed",
                 (_, Err(_)) => "it cannot be read",
                 (_, Ok(alert)) if is_outdated(&alert, &is_open) => "a later alert has replaced it",
                 _ if age > GIVEN_UP_AFTER => "it was tried for a day",
                 (Some(at), Ok(alert)) => {
-                    tasks.push(Task::Try(at, Box::new(alert)));
+                    let (id, alert) = (entry.id.clone(), Box::new(alert));
+                    tasks.push(match edited {
+                        Some(recipient) => Task::Resend { id, recipient, alert },
+                        None => Task::Try(at, alert),
+                    });
                     continue;
                 }
             };
@@ -141,7 +154,7 @@ mod tests {
         };
         let entry = [UndeliveredAlert {
             id: id(&spec(recipient), &alert),
-            recipient: String::new(),
+            recipient: name(&spec(recipient), 1),
             reason: String::new(),
             alert: packed(&alert),
             node: "a".into(),
@@ -163,6 +176,7 @@ mod tests {
                     Some(Task::Drop { .. }) => {
                         return [all, vec![format!("{second} drop")]].concat();
                     }
+                    Some(Task::Resend { .. }) => return vec![format!("{second} resend")],
                     None => {}
                 }
             }
@@ -177,6 +191,9 @@ mod tests {
         assert_eq!(tasks(mail, mail, true, 110), ["15 b", "45 a", "105 b"]);
         assert_eq!(tasks(hook, hook, false, 110), ["15 drop"]);
         assert_eq!(tasks(hook, mail, true, 110), ["15 drop"]);
+        let with_token = "{webhook: 'http://a.test/', headers: {X-Token: new}}";
+        assert_eq!(tasks(hook, with_token, true, 110), ["15 resend"]);
+        assert_eq!(tasks(hook, with_token, false, 110), ["15 drop"]);
         let day = tasks(mail, mail, true, 100_000);
         assert!(day.len() < 40 && day[day.len() - 1].ends_with("drop"), "{day:?}");
     }

@@ -166,6 +166,14 @@ impl Service {
         {
             match task {
                 Task::Try(recipient, alert) => self.queues[recipient].redeliver(*alert),
+                Task::Resend { id, recipient, alert } => {
+                    let queue = &self.queues[recipient];
+                    if alert.is_for(&queue.spec) {
+                        self.put(queue, &alert);
+                    }
+                    let message = format!("`{}` goes to the edited recipient", alert.subject());
+                    note(&self.control, Request::AlertSettled { id, message })?
+                }
                 Task::Drop { id, message } => {
                     note(&self.control, Request::AlertSettled { id, message })?
                 }

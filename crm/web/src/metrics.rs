@@ -160,10 +160,11 @@ fn groups(page: &mut Page, cached: &CachedStatus, outages: &OutageLog) {
         page.put("crm_group_served", help, &[("group", group.id.as_str())], served);
     }
     for group in &snapshot.status.groups {
-        let since =
-            snapshot.down_since.get(&group.id).filter(|_| !is_served(group, &snapshot.status));
+        let is_wanted = !group.stopped_by_operator && !snapshot.status.cluster_stopped;
+        let is_down = is_wanted && !is_served(group, &snapshot.status);
+        let since = snapshot.down_since.get(&group.id).filter(|_| is_down);
         let secs = since.map_or(0.0, |since| snapshot.now.saturating_sub(*since).as_secs_f64());
-        let help = "For how long nobody has served a group.";
+        let help = "For how long a group that should run has not been served.";
         page.put("crm_group_down_seconds", help, &[("group", group.id.as_str())], secs);
     }
     for (group, totals) in outages.totals() {

@@ -317,10 +317,16 @@ fn on_silent_node(owner: &NodeStatus, group: &GroupStatus, seen: ProblemInput<'_
         return because(found, ", and too few nodes are left here to take it over")
             .next(quorum::next_step(seen));
     }
-    if status.maintenance.is_some() && status.quorum {
-        return because(found, ", and nothing is fenced or taken over during maintenance").next(
-            format!("check {node}; if this is not part of the maintenance, `crm maintenance off`"),
-        );
+    if status.maintenance.is_some() && (status.quorum || owner.switched_off_in.is_none()) {
+        let next = match status.quorum {
+            true => "if this is not part of the maintenance, `crm maintenance off`".to_owned(),
+            false => format!(
+                "if its `crmd` was stopped, start it again. Only if {node} is dead: cut its power, \
+                 then `crm confirm-dead {node}` and `crm maintenance off`"
+            ),
+        };
+        return because(found, ", and nothing is fenced or taken over during maintenance")
+            .next(format!("check {node}; {next}"));
     }
     if is_dead {
         return because(found, ", and another node is about to take over")

@@ -1,6 +1,6 @@
 //! A lost quorum. It is an outage unless every group is known to be served.
 
-use super::{ClusterProblem, ProblemInput, ProblemKind, links};
+use super::{ClusterProblem, Gravity, ProblemInput, ProblemKind, links};
 use crate::formatting::names;
 use crate::served::{is_served, runs};
 use crm_core::data::status::{
@@ -28,7 +28,11 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
     if status.quorum {
         return None;
     }
-    let problem = ClusterProblem::new(lost_quorum(status));
+    let mut problem = ClusterProblem::new(lost_quorum(status));
+    if status.maintenance.is_some() {
+        // A daemon may be stopped during maintenance, and its groups then keep running.
+        problem.gravity = Gravity::Risk;
+    }
     if let Some(cause) = links::isolation(seen) {
         return Some(problem.why("this node is cut off").next(cause.next));
     }
@@ -114,7 +118,7 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
             voters(status).count(),
             confirmations(missing.into_iter(), " --override-quorum")
         ),
-        None => format!("{check}, and switch on what is off"),
+        None => format!("{check}; switch it on, or start its `crmd`"),
     }))
 }
 

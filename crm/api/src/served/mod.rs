@@ -117,3 +117,6 @@ fn has_reachable_owner(group: &GroupStatus, status: &Status) -> bool {
     let mut nodes = status.nodes.iter();
     nodes.any(|node| Some(&node.id) == group.owner.as_ref() && !is_silent(node))
 }
+
+#[cfg(test)]
+mod tests;
