@@ -23,7 +23,7 @@ fn duplicate(found: &Duplicate, status: &Status) -> ClusterProblem {
     let problem = match &found.first {
         Some(first) if is_local => duplicate
             .why(format!(
-                "the cluster uses {}, so this one runs no groups and does not vote",
+                "the cluster uses {}. This is {second}, so it runs no groups and does not vote",
                 instance(first)
             ))
             .next(
