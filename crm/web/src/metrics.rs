@@ -2,7 +2,7 @@
 
 use crate::status_cache::CachedStatus;
 use crm_api::replication::{can_take_over, stream};
-use crm_api::{Gravity, OutageLog, is_served, runs};
+use crm_api::{Gravity, OutageLog, is_served};
 use crm_core::data::data_report::Resync;
 use crm_core::data::replication::SyncState;
 use crm_core::data::status::{ManagedStatus, NeedState, NodeState, NodeStatus, Status};
@@ -151,13 +151,8 @@ fn groups(page: &mut Page, cached: &CachedStatus, outages: &OutageLog) {
     for group in &snapshot.status.groups {
         let owner = group.owner.as_ref().map_or("", |owner| owner.as_str());
         let labels = [("group", group.id.as_str()), ("node", owner)];
-        let is_running = flag(runs(group, &snapshot.status));
-        page.put("crm_group_running", "Whether a group runs, and where.", &labels, is_running);
-    }
-    for group in &snapshot.status.groups {
         let served = flag(is_served(group, &snapshot.status));
-        let help = "Whether the clients of a group get service.";
-        page.put("crm_group_served", help, &[("group", group.id.as_str())], served);
+        page.put("crm_group_running", "Whether a group is served, and where.", &labels, served);
     }
     for group in &snapshot.status.groups {
         let is_wanted = !group.stopped_by_operator && !snapshot.status.cluster_stopped;

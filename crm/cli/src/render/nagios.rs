@@ -1,7 +1,7 @@
 //! One line for monitoring, in the format of Nagios and Icinga plug-ins: the problems, and
 //! performance data.
 
-use crm_api::{ClusterProblem, Gravity, runs};
+use crm_api::{ClusterProblem, Gravity, is_served};
 use crm_core::data::status::{NodeState, Status};
 
 /// Exit codes of such plug-ins.
@@ -19,7 +19,7 @@ pub(crate) fn draw(status: &Status, problems: &[ClusterProblem]) -> (String, u8)
         _ => ("CRITICAL", CRITICAL),
     };
     let online = status.nodes.iter().filter(|node| node.state == NodeState::Online).count();
-    let running = status.groups.iter().filter(|group| runs(group, status)).count();
+    let running = status.groups.iter().filter(|group| is_served(group, status)).count();
     let (nodes, groups) = (status.nodes.len(), status.groups.len());
     let said = match problems.iter().find(|problem| problem.urgency() != Gravity::Note) {
         Some(first) => {

@@ -138,10 +138,11 @@ impl Outage {
 
         let metrics = get(site, node, "/metrics").1;
         let metric = |name: &str| {
-            let series = format!("{name}{{group=\"{group}\"}} ");
-            metrics.lines().find_map(|line| line.strip_prefix(&series)?.parse::<f64>().ok())
+            let series = format!("{name}{{group=\"{group}\"");
+            let line = metrics.lines().find(|line| line.starts_with(&series))?;
+            line.rsplit_once(' ')?.1.parse::<f64>().ok()
         };
-        let (served, seconds) = (metric("crm_group_served"), metric("crm_group_down_seconds"));
+        let (served, seconds) = (metric("crm_group_running"), metric("crm_group_down_seconds"));
         let agree = (served == Some(1.0)) == is_served && (seconds == Some(0.0)) == is_served;
         expect(agree && served.is_some(), ("metrics", served, seconds))?;
 
