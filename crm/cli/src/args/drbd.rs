@@ -93,6 +93,12 @@ pub(crate) struct CreateVolume {
     /// Check both nodes and show the plan, but write nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Refuse a disk that is not blank, even if it has no known signature
+    #[arg(long)]
+    pub(crate) safe: bool,
+    /// Exit with 7 instead of 0 if something changes or would change
+    #[arg(long)]
+    pub(crate) exit_code: bool,
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub(crate) yes: bool,

@@ -7,6 +7,7 @@ use crate::fence_timings;
 use crate::output::{Failure, Output, counted};
 use crate::render::{self, repeats, tie_wait};
 use crate::steps::drbd_review;
+use crate::steps::setup_facts::setup_facts;
 use crate::steps::this_machine::this_machine;
 use crate::steps::witness_store::StoreCheck;
 use crm_api::{Exit, ProblemKind};
@@ -69,6 +70,7 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
             "not_covered": uncovered,
             "not_ready": not_ready,
             "drbd": drbd,
+            "setup": setup_facts(place, &text),
             "witness_store": store.as_ref().map(StoreCheck::json),
         }))?;
     } else {

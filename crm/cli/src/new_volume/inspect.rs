@@ -16,7 +16,7 @@ const EXISTING_DATA: &str = "to keep its data, see docs/how-to/put-drbd-under-ex
 const HANDLER: &str = "/usr/lib/crm/crm-fence-peer";
 
 /// The operator's request for this node.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Wish {
     pub(crate) name: String,
     pub(crate) node: String,
@@ -24,9 +24,13 @@ pub(crate) struct Wish {
     pub(crate) mount: Option<String>,
     /// The devices that `cluster.yaml` names.
     pub(crate) reserved: Vec<String>,
+    /// For a reinstalled node: its progress if its disk still holds its copy of the volume.
+    #[serde(default)]
+    pub(crate) former: Option<Box<Progress>>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Inspection {
     pub(crate) host: String,
     pub(crate) disk: PlannedDisk,
@@ -37,16 +41,38 @@ pub(crate) struct Inspection {
     pub(crate) used_ports: Vec<u16>,
     /// Of an earlier run for this name.
     pub(crate) progress: Option<Progress>,
+    pub(crate) contents: Contents,
+    /// The resource file of this name, which the operator may have edited.
+    pub(crate) resource_file: Option<String>,
     pub(crate) refusals: Vec<String>,
     pub(crate) warnings: Vec<String>,
+}
+
+/// What the disk holds, unless it is refused.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Contents {
+    /// A node of an earlier release does not say.
+    #[default]
+    Unknown,
+    /// Nothing, or only what an interrupted run has written.
+    Blank,
+    /// Data without a known signature.
+    Unrecognised,
+    /// A copy of the volume from before the node was reinstalled.
+    FormerCopy,
+    /// The volume itself: this node's DRBD configuration says so.
+    Volume,
 }
 
 pub(super) fn inspect(state: &Path, wish: &Wish) -> Result<Inspection, String> {
     let mut found = Inspection {
         host: host_name(),
+        disk: PlannedDisk { node: wish.node.clone(), ..PlannedDisk::default() },
         addresses: own_addresses(),
         default_interface: default_interface(),
         progress: Progress::load(state, &wish.name)?,
+        resource_file: std::fs::read_to_string(resource_file(&wish.name)).ok(),
         ..Inspection::default()
     };
 
@@ -78,23 +104,31 @@ impl Inspection {
             bytes: disk.bytes(),
             serial: disk.serial(),
         };
+
+        let owner = own_volumes(drbd).find_map(|(name, volume)| {
+            let mut used = volume.disk.iter().chain(&volume.meta_disk);
+            used.any(|it| disk.is_called(it.split([' ', '[']).next().unwrap_or(it))).then_some(name)
+        });
+        let is_volume = owner.is_some_and(|name| *name == wish.name);
+        self.contents = if is_volume { Contents::Volume } else { Contents::Blank };
         if self.progress.as_ref().is_some_and(|it| it.stage >= Stage::HasMetadata) {
             return Ok(());
         }
 
-        for (name, volume) in own_volumes(drbd) {
-            let mut used = volume.disk.iter().chain(&volume.meta_disk);
-            if used.any(|it| disk.is_called(it.split([' ', '[']).next().unwrap_or(it)))
-                && !(self.progress.is_some() && *name == wish.name)
-            {
-                return Err(format!("{path} belongs to the DRBD resource {name}"));
-            }
+        if let Some(name) = owner.filter(|_| !(is_volume && self.progress.is_some())) {
+            return Err(format!("{path} belongs to the DRBD resource {name}"));
         }
         if wish.reserved.iter().any(|it| disk.is_called(it)) {
             return Err(format!("{path} is named in cluster.yaml; {EXISTING_DATA}"));
         }
+        if let Some(former) = wish.former.as_deref().filter(|it| holds_copy(&disk, it)) {
+            self.contents = Contents::FormerCopy;
+            self.disk = former.disk().clone();
+            return check_unused(path, Some(former)).map(drop);
+        }
         check_unused(path, self.progress.as_ref())?;
         if self.progress.is_none() && !disk.looks_unused() {
+            self.contents = Contents::Unrecognised;
             self.warnings.push(format!("{path} is not blank, though it has no known signature"));
         }
         Ok(())
@@ -183,6 +217,17 @@ impl Inspection {
 /// The state of a socket in `/proc/net/tcp`.
 const LISTENING: &str = "0A";
 
+/// Whether this is the planned disk, and still has the volume's filesystem and DRBD's metadata.
+/// The signatures alone would also fit the other node's disk, if both nodes can see that.
+fn holds_copy(disk: &Disk, former: &Progress) -> bool {
+    let PlannedDisk { path, bytes, serial, .. } = former.disk();
+    let signatures = disk.signatures().unwrap_or_default();
+    disk.is_called(path)
+        && (disk.bytes(), &disk.serial()) == (*bytes, serial)
+        && signatures.iter().any(|it| it.kind == "drbd")
+        && signatures.iter().any(|it| it.uuid.as_ref() == Some(&former.plan.filesystem.uuid))
+}
+
 /// Repeated before each write, because the disk may have been replaced or put to use since the
 /// plan was made. Returns the kinds of the signatures that an earlier run has left.
 pub(super) fn check_before_writing(progress: &Progress) -> Result<Vec<String>, String> {
@@ -201,10 +246,12 @@ pub(super) fn check_unused(path: &str, progress: Option<&Progress>) -> Result<Ve
     }
 
     let signatures = disk.signatures()?.into_iter().map(|it| match progress {
-        Some(own) if it.uuid.as_ref() == Some(&own.plan.filesystem.uuid) => match own.is_source {
-            true => Ok(it.kind),
-            false => Err(format!("{path} is the other node's disk too; each node needs its own")),
-        },
+        Some(own) if it.uuid.as_ref() == Some(&own.plan.filesystem.uuid) => {
+            if own.is_source || own.stage >= Stage::Filled {
+                return Ok(it.kind);
+            }
+            Err(format!("{path} is the other node's disk too; each node needs its own"))
+        }
         Some(own) if it.kind == "drbd" && own.stage >= Stage::Filled => Ok(it.kind),
         _ => Err(format!(
             "{path} has the signature of {}; {EXISTING_DATA}; `wipefs --all` discards them",

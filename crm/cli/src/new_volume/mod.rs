@@ -9,5 +9,5 @@ pub(crate) mod progress;
 pub(crate) mod remote;
 mod steps;
 
-pub(crate) use inspect::{Inspection, Wish};
+pub(crate) use inspect::{Contents, Inspection, Wish};
 pub(crate) use steps::{Step, drbdadm};

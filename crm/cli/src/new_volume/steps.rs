@@ -1,7 +1,7 @@
 //! The steps that both nodes take. Each one is short, and can be repeated after an interruption.
 
 use super::inspect::{Inspection, Wish, check_before_writing, check_unused, inspect};
-use super::progress::{Progress, Stage, resource_file, write};
+use super::progress::{Plan, Progress, Stage, resource_file, write};
 use crm_linux::deadline::{Deadline, Pause};
 use serde::{Deserialize, Serialize};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -21,6 +21,8 @@ pub(crate) enum Step {
         peer: SocketAddr,
     },
     Begin(Box<Progress>),
+    /// Tells the node that has the volume about the other node's new disk.
+    Replan(Box<Plan>),
     /// Writes the resource file and the metadata of the volume with this name.
     CreateMetadata(String),
     BringUp(String),
@@ -33,6 +35,7 @@ impl Step {
             Step::Inspect(wish) => return inspect(state, wish).map(Some),
             Step::TestPort { own, peer } => test_port(*own, *peer),
             Step::Begin(progress) => begin(state, Progress::clone(progress)),
+            Step::Replan(plan) => replan(state, Plan::clone(plan)),
             Step::CreateMetadata(name) => create_metadata(state, Progress::begun(state, name)?),
             Step::BringUp(name) => drbdadm(&["adjust", name]),
             Step::Reach(name, stage) => Progress::begun(state, name)?.reach(state, *stage),
@@ -71,10 +74,26 @@ fn begin(state: &Path, mut new: Progress) -> Result<(), String> {
         Some(old) if old.plan == new.plan => Ok(()),
         Some(old) => Err(format!("another run has begun to create {}", old.plan.name)),
         None => {
-            check_unused(&new.disk().path, None)?;
+            // Only a node that returns with its former copy begins at a later stage.
+            check_unused(&new.disk().path, Some(&new).filter(|it| it.stage > Stage::Planned))?;
             new.reach(state, Stage::Planned)
         }
     }
+}
+
+fn replan(state: &Path, plan: Plan) -> Result<(), String> {
+    let old = Progress::begun(state, &plan.name)?;
+    let (is_source, stage) = (plan.disks[0].node == old.disk().node, old.stage);
+    let file = resource_file(&plan.name);
+    if !std::fs::read_to_string(&file).is_ok_and(|text| text == plan.resource_file) {
+        write_resource_file(&plan)?;
+    }
+    Progress { plan, is_source, stage }.reach(state, stage)
+}
+
+fn write_resource_file(plan: &Plan) -> Result<(), String> {
+    let mode = if plan.resource_file.contains("shared-secret") { 0o600 } else { 0o644 };
+    write(&resource_file(&plan.name), &plan.resource_file, mode)
 }
 
 fn create_metadata(state: &Path, mut progress: Progress) -> Result<(), String> {
@@ -87,11 +106,17 @@ fn create_metadata(state: &Path, mut progress: Progress) -> Result<(), String> {
     // drbdadm takes the disk from this file.
     let (plan, file) = (&progress.plan, resource_file(&progress.plan.name));
     if file.symlink_metadata().is_err() {
-        write(&file, &plan.resource_file, 0o644)?;
+        write_resource_file(plan)?;
     } else if !std::fs::read_to_string(&file).is_ok_and(|text| text == plan.resource_file) {
         return Err(format!("{} is not the planned file; move it away", file.display()));
     }
 
+    // The file of a reinstalled node is the other node's, with all of its edits.
+    let named = crm_agents::agents::drbd::ask(&["sh-ll-dev", &plan.name], DRBDADM_TIMEOUT)?;
+    if named.trim() != progress.disk().path {
+        let (file, planned) = (file.display(), &progress.disk().path);
+        return Err(format!("{file} names the disk {}, and not {planned}", named.trim()));
+    }
     if !has_metadata {
         drbdadm(&["create-md", "--force", &plan.name])?;
     }

@@ -17,6 +17,7 @@ pub(crate) mod precheck;
 mod restart_progress;
 pub(crate) mod revisions;
 pub(crate) mod script_result;
+pub(crate) mod setup_facts;
 pub(crate) mod side_effects;
 mod start_obstacle;
 pub(crate) mod this_machine;

@@ -1,12 +1,13 @@
 //! `crm drbd create`: checks two nodes, asks, and makes a replicated filesystem on their disks.
 
+mod existing;
 mod nodes;
 mod plan;
 
 use crate::args::{CreateVolume, FilesystemKind, NodePaths};
 use crate::daemon_client::Session;
 use crate::new_volume::progress::{Plan, PlannedDisk, Stage};
-use crate::new_volume::{Inspection, Step};
+use crate::new_volume::{Contents, Inspection, Step};
 use crate::output::{Failure, Output, say};
 use crate::setup_checks::drbd_host::promoted_by;
 use crate::steps::confirm::agreed;
@@ -15,6 +16,7 @@ use crm_api::replication::bytes;
 use crm_core::data::status::Status;
 use crm_core::model::Cluster;
 use crm_core::types::id::GroupId;
+use existing::Existing;
 use nodes::Nodes;
 use std::fs::File;
 use std::net::SocketAddr;
@@ -35,37 +37,33 @@ pub(super) fn run(
 
     let wishes = plan::wishes(args, &cluster, &status.node.clone().unwrap_or_default())?;
     let names = wishes.each_ref().map(|it| it.node.clone());
-    let mut nodes = Nodes::new(place, names.clone());
-    let found = nodes.run(wishes.map(Step::Inspect)).map_err(refused)?;
-    for (inspection, node) in found.iter().zip(&names) {
-        inspection.warnings.iter().for_each(|it| say(format!("warning: {node}: {it}")));
-    }
-    let refusals = found.iter().zip(&names).flat_map(|(it, node)| {
-        it.refusals.iter().map(move |refusal| format!("\n  {node}: {refusal}"))
-    });
-    let (name, refusals) = (&args.resource, String::from_iter(refusals));
-    if !refusals.is_empty() {
-        return Err(refused(format!("{name} cannot be created:{refusals}")));
+    let mut nodes = Nodes::new(place, names);
+    let found = nodes.run(wishes.clone().map(Step::Inspect)).map_err(refused)?;
+    let user = started_group(&cluster, &status, &args.resource);
+    if let Some(volume) = Existing::among(&found) {
+        volume.check_request(args, &found)?;
+        if volume.is_complete(&found, user.is_some()) {
+            note_skipped_init(args);
+            print_resources("exists already", volume.plan(), args, output)?;
+            return Ok(Exit::Done);
+        }
+        let found = nodes.run(volume.with_former_copy(wishes).map(Step::Inspect));
+        return restore(&mut nodes, &volume, &found.map_err(refused)?, args, output);
     }
 
-    let stages = found.each_ref().map(|it| it.progress.as_ref().map(|progress| progress.stage));
-    let user = started_group(&cluster, &status, name);
-    let is_done = stages == [Some(Stage::Complete); 2]
-        || (user.is_some() && stages.iter().all(|it| *it >= Some(Stage::Copying)));
-    if let Some(group) = user.filter(|_| !is_done) {
+    report_findings(&found, args)?;
+    if let Some(group) = user {
         let hint =
             format!("for a new volume, run `crm stop {group}` first, and start it afterwards");
-        return Err(Failure::refused(format!("group {group} uses {name}"), hint));
+        return Err(Failure::refused(format!("group {group} uses {}", args.resource), hint));
     }
     let plan = match plan::resumed(&place.state, args, &found)? {
         Some(plan) => plan,
         None => plan::new(args, &cluster, &found).map_err(refused)?,
     };
-    if args.init.is_some() && stages[0] >= Some(Stage::Filled) {
-        say("note: --init is not run, because an earlier run has passed that step");
-    }
-    if is_done {
-        return print_resources("exists already", &plan, args, output);
+    let stages = found.each_ref().map(|it| it.progress.as_ref().map(|progress| progress.stage));
+    if stages[0] >= Some(Stage::Filled) {
+        note_skipped_init(args);
     }
 
     // Later, DRBD itself may have the port.
@@ -73,18 +71,80 @@ pub(super) fn run(
         test_port(&mut nodes, &cluster, &found, &plan).map_err(refused)?;
     }
     show(&plan, &cluster, &found, output)?;
+    let question = if stages.contains(&None) { "overwrite these disks?" } else { "continue?" };
+    carry_out(&plan, question, args, output, || nodes.create(&plan, args))
+}
+
+/// Gives a volume that one node has to the other one, which was reinstalled or interrupted.
+fn restore(
+    nodes: &mut Nodes<'_>,
+    volume: &Existing,
+    found: &[Inspection; 2],
+    args: &CreateVolume,
+    output: &mut Output,
+) -> Result<Exit, Failure> {
+    report_findings(found, args)?;
+    let newcomer = volume.newcomer(found).map_err(refused)?;
+    note_skipped_init(args);
+
+    let (name, holder) = (&args.resource, &found[volume.holder].disk.node);
+    let PlannedDisk { node, path, bytes: size, .. } = newcomer.disk();
+    output.line(format!("{name}: {holder} has the volume, and keeps its data"))?;
+    output.line(format!("  {node}: {path}, {}, gets its copy from there", bytes(*size)))?;
+    let question = match newcomer.stage {
+        Stage::Planned => format!("overwrite {path} on {node}?"),
+        _ => "continue?".to_owned(),
+    };
+    carry_out(&newcomer.plan, &question, args, output, || nodes.restore(volume.holder, &newcomer))
+}
+
+fn carry_out(
+    plan: &Plan,
+    question: &str,
+    args: &CreateVolume,
+    output: &mut Output,
+    work: impl FnOnce() -> Result<(), String>,
+) -> Result<Exit, Failure> {
+    let changed = if args.exit_code { Exit::Changed } else { Exit::Done };
     if args.dry_run {
         output.line(UNCHANGED)?;
-        return Ok(Exit::Done);
+        return Ok(changed);
     }
-    let question = if stages.contains(&None) { "overwrite these disks?" } else { "continue?" };
     if !args.yes && !agreed(question)? {
         return Err(refused("not confirmed".to_owned()));
     }
 
     let resume = "correct that, and repeat the command: it continues where it ended";
-    nodes.create(&plan, args).map_err(|reason| Failure::new(Exit::Failed, reason, resume))?;
-    print_resources("is ready", &plan, args, output)
+    work().map_err(|reason| Failure::new(Exit::Failed, reason, resume))?;
+    print_resources("is ready", plan, args, output)?;
+    Ok(changed)
+}
+
+/// Prints the nodes' warnings, and fails if one of them refuses.
+fn report_findings(found: &[Inspection; 2], args: &CreateVolume) -> Result<(), Failure> {
+    let mut refusals = Vec::new();
+    for (inspection, node) in found.iter().map(|it| (it, &it.disk.node)) {
+        inspection.warnings.iter().for_each(|it| say(format!("warning: {node}: {it}")));
+        refusals.extend(inspection.refusals.iter().map(|it| format!("\n  {node}: {it}")));
+        let may_hold_data =
+            matches!(inspection.contents, Contents::Unrecognised | Contents::Unknown);
+        if args.safe && may_hold_data && inspection.refusals.is_empty() {
+            let path = &inspection.disk.path;
+            refusals.push(format!(
+                "\n  {node}: {path} may hold data; if it does not, run `blkdiscard -z {path}`"
+            ));
+        }
+    }
+    if refusals.is_empty() {
+        return Ok(());
+    }
+    Err(refused(format!("{} cannot be created:{}", args.resource, refusals.concat())))
+}
+
+fn note_skipped_init(args: &CreateVolume) {
+    if args.init.is_some() {
+        say("note: --init is not run, because an earlier run has passed that step");
+    }
 }
 
 fn refused(reason: String) -> Failure {
@@ -151,7 +211,7 @@ fn print_resources(
     plan: &Plan,
     args: &CreateVolume,
     output: &mut Output,
-) -> Result<Exit, Failure> {
+) -> Result<(), Failure> {
     let (name, at, kind) = (&plan.name, &args.mount, plan.filesystem.kind.name());
     let device = format!("/dev/drbd{}", plan.minor);
     output.line(format!("{name} {state}; begin the resources of its group with:"))?;
@@ -160,5 +220,5 @@ fn print_resources(
         let parameters = format!("device: {device}, at: {at}, type: {kind}");
         output.line(format!("      - filesystem: {{{parameters}}}"))?;
     }
-    Ok(Exit::Done)
+    Ok(())
 }

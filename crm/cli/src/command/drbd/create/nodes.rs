@@ -80,11 +80,34 @@ impl<'a> Nodes<'a> {
         if progress.stage < Stage::Copying {
             begin_copy(name)?;
         }
-        self.on_both(|| Step::Reach(name.clone(), Stage::Copying))?;
+        self.copy(name, "[6/6]", &plan.disks[1].node)
+    }
 
-        say(format!("[6/6] copying to {}; that continues if you press Ctrl-C", self.names[1]));
+    /// Gives the volume to the node that lacks it. Nothing is formatted, and no copy is declared
+    /// the good one: DRBD finds the direction by itself.
+    pub(super) fn restore(&mut self, holder: usize, newcomer: &Progress) -> Result<(), String> {
+        let Progress { plan, .. } = newcomer;
+        let name = &plan.name;
+        say("[1/3] writing DRBD's resource file and metadata");
+        self.on_one(holder, &Step::Replan(Box::new(plan.clone())))?;
+        self.on_one(1 - holder, &Step::Begin(Box::new(newcomer.clone())))?;
+        self.on_one(1 - holder, &Step::CreateMetadata(name.clone()))?;
+
+        say("[2/3] connecting");
+        self.on_both(|| Step::BringUp(name.clone()))?;
+        self.copy(name, "[3/3]", &newcomer.disk().node)
+    }
+
+    fn on_one(&mut self, index: usize, step: &Step) -> Result<(), String> {
+        let result = if index == 0 { step.run(self.state) } else { self.peer.run(step) };
+        result.map(drop).map_err(|error| format!("{}: {error}", self.names[index]))
+    }
+
+    fn copy(&mut self, name: &str, number: &str, target: &str) -> Result<(), String> {
+        self.on_both(|| Step::Reach(name.to_owned(), Stage::Copying))?;
+        say(format!("{number} copying to {target}; that continues if you press Ctrl-C"));
         wait_for_copy(name)?;
-        self.on_both(|| Step::Reach(name.clone(), Stage::Complete))
+        self.on_both(|| Step::Reach(name.to_owned(), Stage::Complete))
     }
 }
 

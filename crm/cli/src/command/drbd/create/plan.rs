@@ -3,7 +3,7 @@
 use crate::args::{CreateVolume, FilesystemKind};
 use crate::command::drbd::config::{FIRST_PORT, HANDLERS};
 use crate::new_volume::filesystem::Filesystem;
-use crate::new_volume::progress::{Plan, Stage, progress_file, resource_file};
+use crate::new_volume::progress::{Plan, progress_file, resource_file};
 use crate::new_volume::{Inspection, Wish};
 use crate::output::Failure;
 use crm_agents::metadata::ClaimKind;
@@ -67,10 +67,11 @@ pub(super) fn wishes(
         disk: disk.to_owned(),
         mount: mount.clone(),
         reserved: reserved.clone(),
+        former: None,
     }))
 }
 
-/// The plan of an earlier run, if there is one. It must be what the arguments ask for.
+/// The plan of an earlier run that has not begun to copy, if there is one. It must be what the arguments ask for.
 pub(super) fn resumed(
     state: &Path,
     args: &CreateVolume,
@@ -89,11 +90,6 @@ pub(super) fn resumed(
     }
 
     let Plan { name, disks: [first, second], .. } = plan;
-    if found.iter().flat_map(|it| &it.progress).any(|it| it.stage >= Stage::Copying) {
-        let reason = format!("{name} exists already, and was made from {}", first.node);
-        return Err(Failure::refused(reason, "choose another name; `crm drbd status` shows it"));
-    }
-
     let (node, kind) = (&first.node, plan.filesystem.kind.name());
     Err(Failure::refused(
         format!(
