@@ -1,0 +1,6 @@
+---
+- name: Check cluster.yaml, and find this machine in it
+  crm.cluster.node_info:
+    configuration: "{{ crm_configuration | string }}"
+    authkeys: "{{ crm_authkeys | string }}"
+  register: crm_node
