@@ -9,7 +9,7 @@ witness:
     ca_file: /etc/crm/etcd-ca.pem
     cert_file: /etc/crm/etcd-client.pem
     key_file: /etc/crm/etcd-client.key
-heartbeat: {lease: 5s, stop_margin: 1s, watchdog: 3s, rejoin_after: 1s}
+heartbeat: {lease: 6s, tolerated_pause: 4s, watchdog: 5s, stop_margin: 1s, rejoin_after: 1s}
 fencing: none
 groups:
   db:
