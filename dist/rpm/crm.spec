@@ -5,7 +5,7 @@
 %global _build_id_links none
 # The compression that the rpm of every supported release reads.
 %global _binary_payload w6.gzdio
-%global units crmd.service crm-drbd-shutdown.service crm-alerts.service crm-web.service crm-witness.service
+%global units crmd.service crm-drbd-shutdown.service crm-alerts.service crm-web.service crm-witness.service crm-softdog.service
 
 Name:           crm
 Version:        %{crm_version}
