@@ -1,6 +1,6 @@
 //! How long a machine may pause, as virtual machines do, before the cluster acts on it (R40).
 
-use crate::failover_budget::keeps_quorum;
+use crate::failover_budget::{candidates, keeps_quorum};
 use crate::fence_classes::{DeviceKind, FenceTraits};
 use crm_core::model::{Cluster, FenceDevice, Fencing, NodeSpec, Timing};
 use crm_core::types::id::NodeId;
@@ -45,6 +45,8 @@ pub enum AfterPause {
     /// The node's watchdog expires, unless the watchdog is paused too.
     WatchdogResets,
     UnfencedTakeover,
+    /// The standby takes a group over without waiting for the watchdog (R46).
+    EarlyTakeover,
 }
 
 /// The shortest limit of each node. Leaves out the nodes whose silence has no consequence.
@@ -70,10 +72,15 @@ fn limits_of(cluster: &Cluster, node: &NodeSpec) -> impl Iterator<Item = (Span, 
     let needs_lease = has_watchdog && keeps_quorum(cluster);
     let moves_unfenced =
         cluster.fencing == Fencing::None && cluster.groups.iter().any(|it| it.moves_on_silence());
+    let mut early_groups = cluster.groups.iter().filter(|it| it.early_takeover);
+    let moves_early = early_groups.any(|it| candidates(cluster, it).contains(&&node.id));
+    let tolerated = unnoticed + timing.tolerated_pause;
     let limits = [
         (needs_lease, leased, AfterPause::WatchdogStopsGroups),
         (has_watchdog, fed, AfterPause::WatchdogResets),
-        (cluster.has_device(&node.id), unnoticed + timing.tolerated_pause, AfterPause::PowerOff),
+        (cluster.has_device(&node.id), tolerated, AfterPause::PowerOff),
+        // A device sets the same limit, and its advice is the longer one.
+        (moves_early && !cluster.has_device(&node.id), tolerated, AfterPause::EarlyTakeover),
         (moves_unfenced && !needs_lease, unnoticed, AfterPause::UnfencedTakeover),
     ];
     limits.into_iter().filter_map(|(applies, longest, then)| applies.then_some((longest, then)))
@@ -113,6 +120,7 @@ impl PauseLimit {
             let seconds = |span: Span| Span::secs(span.as_micros().div_ceil(1_000_000));
             Some(match then {
                 AfterPause::PowerOff => format!("tolerated_pause: {advised}"),
+                AfterPause::EarlyTakeover => format!("tolerated_pause: {usual}"),
                 AfterPause::WatchdogStopsGroups => {
                     format!("lease: {}", seconds(usual + lease_reserve(timing)))
                 }
@@ -140,6 +148,7 @@ impl fmt::Display for PauseLimit {
             AfterPause::WatchdogStopsGroups => "its lease may end, and it then stops its groups",
             AfterPause::WatchdogResets => "its watchdog may reset it",
             AfterPause::UnfencedTakeover => "its groups are taken over without fencing",
+            AfterPause::EarlyTakeover => "its groups are taken over early, and it is reset",
         };
         // Rounded down, so that it promises no more than the node survives.
         let seconds = (self.longest.as_millis() / 100) as f64 / 10.0;
@@ -233,5 +242,20 @@ mod tests {
             assert!(found.ends_with(&format!("set `heartbeat: {{{advice}}}`")), "{found}");
             assert_eq!(warning(advice), None);
         }
+    }
+
+    #[test]
+    fn an_early_takeover_limits_the_pause_and_the_layout_survives_a_snapshot() {
+        let layout = include_str!("../../../docs/layouts/two-virtual-machines.yaml");
+        let warning = |text: &str| {
+            let cluster = crate::parse(text).unwrap();
+            pause_limits(&cluster)[0].warning(&cluster, true)
+        };
+        assert_eq!(warning(layout), None);
+
+        let impatient = layout.replace("tolerated_pause: 4s, ", "");
+        let found = warning(&impatient).unwrap();
+        assert!(found.ends_with("only 3.8s; set `heartbeat: {tolerated_pause: 4s}`"), "{found}");
+        assert_eq!(warning(&impatient.replace("early_takeover: true", "")), None);
     }
 }
