@@ -69,21 +69,25 @@ fn for_witness(place: &NodePaths, output: &mut Output) -> Result<Exit, Failure> 
     rotate(place, true)?;
     let cluster = Session::open(place)?.status()?.cluster;
     let file = place.witness_authkeys();
+    let file = file.display();
+    let copy = format!("copy it to /etc/crm/witness/{cluster}.authkeys there, with mode 0600");
     let in_force = crm_config::parse(&crate::config_file::in_force(place)).ok();
-    if in_force.as_ref().is_some_and(|cluster| cluster.witness_store.is_some()) {
-        let file = file.display();
-        output.line(format!(
-            "all nodes have {file}, and seal the value in the witness store with it"
-        ))?;
-        return Ok(Exit::Done);
-    }
-    output.line(format!(
-        "all nodes have {file}. Copy it to the witness, mode 0600, as /etc/crm/witness/{cluster}.authkeys replacing the existing file; the witness votes again a second later.\nIf the witness had the keys of the nodes before, run `crm keygen --rotate` afterwards: until then the witness can act as any node",
-        file = file.display()
-    ))?;
-    if in_force.is_none_or(|cluster| cluster.witness.is_none()) {
-        output.line("A witness in etcd or S3 needs no copy of the file")?;
-    }
+
+    output.line(match in_force {
+        Some(cluster) if cluster.witness_store.is_some() => {
+            format!("all nodes have {file}, and seal the value in the witness store with it")
+        }
+        Some(cluster) if cluster.witness.is_some() => format!(
+            "all nodes have a new {file}. The witness votes again when you {copy}.\n\
+             If the witness had the keys of the nodes before, run `crm keygen --rotate` \
+             afterwards: until then the witness can act as any node"
+        ),
+        _ => format!(
+            "all nodes have {file}\n\
+             for a witness in etcd or S3: do not copy it anywhere\n\
+             for a witness on a third machine: {copy}"
+        ),
+    })?;
     Ok(Exit::Done)
 }
 
