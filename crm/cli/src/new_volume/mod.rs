@@ -4,6 +4,7 @@
 //! copies every block. So no write ever waits for a peer, and both copies end up equal.
 
 pub(crate) mod filesystem;
+pub(crate) mod handler_timeout;
 mod inspect;
 pub(crate) mod progress;
 pub(crate) mod remote;

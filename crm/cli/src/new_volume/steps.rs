@@ -1,5 +1,6 @@
 //! The steps that both nodes take. Each one is short, and can be repeated after an interruption.
 
+use super::handler_timeout;
 use super::inspect::{Inspection, Wish, check_before_writing, check_unused, inspect};
 use super::progress::{Plan, Progress, Stage, resource_file, write};
 use crm_linux::deadline::{Deadline, Pause};
@@ -117,6 +118,8 @@ fn create_metadata(state: &Path, mut progress: Progress) -> Result<(), String> {
         let (file, planned) = (file.display(), &progress.disk().path);
         return Err(format!("{file} names the disk {}, and not {planned}", named.trim()));
     }
+    handler_timeout::remove()?;
+
     if !has_metadata {
         drbdadm(&["create-md", "--force", &plan.name])?;
     }

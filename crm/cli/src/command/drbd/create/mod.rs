@@ -6,6 +6,7 @@ mod plan;
 
 use crate::args::{CreateVolume, FilesystemKind, NodePaths};
 use crate::daemon_client::Session;
+use crate::new_volume::handler_timeout::GLOBAL_FILE;
 use crate::new_volume::progress::{Plan, PlannedDisk, Stage};
 use crate::new_volume::{Contents, Inspection, Step};
 use crate::output::{Failure, Output, say};
@@ -195,6 +196,7 @@ fn show(
         let serial = if serial.is_empty() { "unknown" } else { serial };
         output.line(format!("  {node}: {path}, {}, serial {serial}", bytes(*size)))?;
     }
+    output.line(format!("{GLOBAL_FILE} gets `cmd-timeout-long 0;`, unless that option is set"))?;
 
     let unused = disks[0].bytes.abs_diff(disks[1].bytes);
     if unused > filesystem.bytes / 100 {
