@@ -1,21 +1,18 @@
-//! Runs the files and commands of docs/getting-started.md in order, and compares their output with
-//! the page. The laboratory stands in for the editor, `scp` and the hypervisor's fence agent.
+//! Both ways through docs/getting-started.md: with a fence agent, and with a witness.
 
-use crm_tests::machines::{Laboratory, Machine, Specification, on_both};
+use std::time::Duration;
 
-use super::{LONG, copy_key, expect, fresh_nodes};
+use crm_tests::machines::{Laboratory, Machine, Specification};
 
-const PAGE: &str = include_str!("../../../../docs/getting-started.md");
-const FILE: &str = "/etc/crm/cluster.yaml";
-const LABORATORY: [(&str, &str); 7] = [
-    ("fence_pve, ip: 192.0.2.2, username: crm@pve, password_file: /etc/crm/pve", "fence_lab"),
-    ("plug: 101", "plug: alpha"),
-    ("plug: 102", "plug: beta"),
-    ("192.0.2.10", "10.9.0.100"),
-    ("192.0.2.11", "10.9.0.1"),
-    ("192.0.2.12", "10.9.0.2"),
-    ("192.0.2.254", "10.9.0.3"),
-];
+use super::reader::Reader;
+use super::{LONG, expect};
+
+const FIRST_STEP: &str = "1. Install";
+const MOVE: &str = "5. Move it";
+const FENCE_AGENT: &str = "With a fence agent";
+const WITNESS: &str = "With a witness";
+const FAILOVER: &str = "7. Test a failover";
+const END: &str = "Before production";
 
 /// A stand-in for Ubuntu's profile. It has the same rule for the data, and allows all else.
 const PROFILE: &str = "/usr/sbin/mariadbd flags=(attach_disconnected) {
@@ -26,90 +23,70 @@ const PROFILE: &str = "/usr/sbin/mariadbd flags=(attach_disconnected) {
 }
 ";
 
-struct Reader {
-    nodes: [Machine; 2],
-    client: Machine,
-    commands: usize,
-}
-
-impl Reader {
-    fn edit(&mut self, block: &str) {
-        let alpha = &mut self.nodes[0];
-        let mut text = alpha.ok(&format!("test ! -e {FILE} || cat {FILE}")).unwrap();
-        if block.starts_with("fencing:") {
-            text = text.replace("fencing: none\n", "");
-        }
-        alpha.write_file(FILE, &(text + block)).unwrap();
-    }
-
-    fn enter(&mut self, prompt: &str, command: &str, shown: &[&str]) {
-        self.commands += 1;
-        let [alpha, beta] = &mut self.nodes;
-        match command {
-            _ if command.starts_with("scp ") => return copy_key(&mut self.nodes),
-            _ if command.contains("insert into") => assert!(self.commands - 1 <= 12),
-            "crm online beta" => {
-                assert!(beta.is_on());
-                // This only forgets the shell of its last boot.
-                beta.power_on().and_then(|()| beta.wait_running()).unwrap();
-            }
-            "crm why db" => {
-                alpha.until("crm status --check", LONG).unwrap();
-                alpha.power_cut().unwrap();
-                beta.until("crm why db | grep 'db: running on beta'", LONG).unwrap();
-            }
-            _ => {}
-        }
-
-        // `script` provides a terminal, on which each question is answered with yes.
-        let machines = self.nodes.iter_mut().chain([&mut self.client]);
-        let machine = { machines }.find(|it| it.name() == prompt).unwrap();
-        machine.write_file("/tmp/command", command).unwrap();
-        let typed = match command.starts_with("crm ") {
-            true => "echo y | NO_COLOR=1 script -qec 'sh /tmp/command' /dev/null",
-            false => "sh /tmp/command",
-        };
-        let done = machine.run_within(typed, LONG).unwrap();
-        println!("{prompt}# {command}\n{}", done.text);
-
-        let mut lines = done.text.lines().map(str::trim_end);
-        assert_eq!(done.code, 0);
-        for shown in shown.iter().filter(|it| **it != "...") {
-            assert!(lines.any(|line| line.ends_with(shown)), "the page shows: {shown}");
-        }
-    }
-}
-
 #[test]
 #[ignore = "long: six minutes; tests/run machines-long"]
 fn the_page_leads_to_a_row_that_survives_a_power_cut() {
     let mut lab = Laboratory::new().unwrap();
-    let mut nodes = fresh_nodes(&mut lab, [256; 2]);
-    let mut client = lab.machine(&Specification::light("client")).unwrap();
-    client.power_on().unwrap();
-    on_both(&mut nodes, |node| {
-        node.write_file("/usr/sbin/fence_lab", include_str!("../fence_lab.sh"))?;
-        node.ok("chmod +x /usr/sbin/fence_lab && ip address flush eth1").map(drop)
-    })
-    .unwrap();
-
-    let mut reader = Reader { nodes, client, commands: 0 };
-    let page = LABORATORY.iter().fold(PAGE.to_owned(), |page, (old, new)| page.replace(old, new));
-    for block in page.split("```").skip(1).step_by(2) {
-        if let Some(yaml) = block.strip_prefix("yaml\n") {
-            reader.edit(yaml);
-        }
-        let lines = Vec::from_iter(block.strip_prefix("console\n").unwrap_or_default().lines());
-        for step in lines.chunk_by(|_, next| !next.contains("# ")) {
-            let (prompt, command) = step[0].split_once("# ").unwrap();
-            reader.enter(prompt, command, &step[1..]);
-        }
-    }
+    let mut reader = Reader::new(&mut lab, Specification::fresh, Specification::light("client"));
+    assert!(reader.follow(FIRST_STEP, MOVE) <= 11);
+    reader.follow(MOVE, WITNESS);
+    reader.follow(FAILOVER, END);
 
     let fenced = lab.power().requests().into_iter().filter(|it| it.action == "off");
     assert_eq!(fenced.filter(|it| it.target == "beta").count(), 1, "only the drill");
     assert_apparmor_is_noticed(&mut reader.nodes);
     assert_swapped_devices_are_named(&mut reader.nodes);
+}
+
+#[test]
+#[ignore = "long: six minutes; tests/run machines-long"]
+fn with_a_witness_the_row_survives_a_pause_and_a_power_cut() {
+    let mut lab = Laboratory::new().unwrap();
+    let mut reader = Reader::new(&mut lab, Specification::fresh, Specification::debian("witness"));
+    reader.follow(FIRST_STEP, FENCE_AGENT);
+    assert!(reader.follow(WITNESS, FAILOVER) <= 8);
+
+    let alpha = &mut reader.nodes[0];
+    await_early_takeover(alpha);
+    let status = alpha.ok("crm status").unwrap();
+    assert!(!status.contains("NOTE"), "{status}");
+    // The warning about short times is only for virtual machines.
+    alpha.ok("grep -qw hypervisor /proc/cpuinfo").unwrap();
+    println!("{}", alpha.ok("crm check").unwrap());
+    expect(alpha, "crm check --json", 0, "\"short_pauses\": []");
+
+    assert_pause_is_harmless(&mut reader);
+    reader.follow(FAILOVER, END);
+
+    // The watchdog is loaded at a boot too.
+    let [alpha, beta] = &mut reader.nodes;
+    alpha.power_on().unwrap();
+    alpha.wait_running().unwrap();
+    await_early_takeover(beta);
+    expect(alpha, "grep -x active /sys/class/watchdog/watchdog0/state", 0, "active");
+}
+
+fn await_early_takeover(node: &mut Machine) {
+    let is_ready = "crm status --check && crm status | grep 'takeover of db: early'";
+    println!("{}", node.until(is_ready, LONG).unwrap());
+}
+
+/// The owner's clock runs on, so its lease and its watchdog count the pause.
+fn assert_pause_is_harmless(reader: &mut Reader) {
+    let [alpha, beta] = &mut reader.nodes;
+    let server = "cat /proc/sys/kernel/random/boot_id && pidof mariadbd";
+    let before = alpha.ok(server).unwrap();
+
+    alpha.freeze().unwrap();
+    std::thread::sleep(Duration::from_secs(4));
+    alpha.thaw().unwrap();
+
+    // The write completes only when DRBD has resumed.
+    let write = "mariadb -h 10.9.0.100 -u shop -pPASSWORD shop -e 'create table later (n int)'";
+    reader.third.ok(write).unwrap();
+    await_early_takeover(beta);
+    assert_eq!(alpha.ok(server).unwrap(), before, "{}", beta.ok("crm events").unwrap());
+    println!("{}", beta.ok("crm events | tail -n 25").unwrap());
 }
 
 /// The profile is found on the standby, and the printed remedy works.

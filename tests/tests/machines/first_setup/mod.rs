@@ -2,6 +2,7 @@
 
 mod create_volume;
 mod getting_started;
+mod reader;
 
 use std::time::Duration;
 
@@ -11,11 +12,15 @@ use crm_tests::machines::{Laboratory, Machine, Specification, on_both};
 const LONG: Duration = Duration::from_secs(300);
 
 /// Two running machines with the package installed, and a spare `/dev/vdb` of this many MiB.
-fn fresh_nodes(lab: &mut Laboratory, sizes: [u64; 2]) -> [Machine; 2] {
+fn nodes_of(
+    lab: &mut Laboratory,
+    image: fn(&str) -> Specification,
+    sizes: [u64; 2],
+) -> [Machine; 2] {
     let package = Package::built(lab).unwrap();
     let mut nodes = [("alpha", sizes[0]), ("beta", sizes[1])].map(|(name, size)| {
         let disk = lab.blank_disk(&format!("{name}-data"), size << 20).unwrap();
-        let parts = Specification::fresh(name).with_disk(&disk).with_shared_disk(package.disk());
+        let parts = image(name).with_disk(&disk).with_shared_disk(package.disk());
         lab.machine(&parts).unwrap()
     });
     // An emulator ends with the thread that has started it.
