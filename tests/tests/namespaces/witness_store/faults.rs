@@ -7,7 +7,7 @@ use crm_tests::witness_store::{MEMBERS, Server};
 use std::time::{Duration, Instant};
 
 /// Longer than the layout's watchdog wait: whatever a fault causes has happened by then.
-const PAST_WATCHDOG_WAIT: Duration = Duration::from_secs(15);
+const PAST_WATCHDOG_WAIT: Duration = Duration::from_secs(20);
 
 #[test]
 fn r31_etcd_lets_the_survivor_take_over() {

@@ -32,7 +32,7 @@ pub(in crate::directed) fn layout(seed: u64) -> Layout {
 pub(in crate::directed) fn armed_layout(seed: u64) -> Layout {
     const TIMES: [&str; 5] = [
         "",
-        // The layout for two virtual machines.
+        // A short watchdog wait.
         "lease: 5s, stop_margin: 1s, watchdog: 3s, rejoin_after: 1s",
         "lease: 6s",
         "keepalive: 50ms, lease: 2s",

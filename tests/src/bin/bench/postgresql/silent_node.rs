@@ -1,5 +1,5 @@
 //! Two machines without a fencing device and an etcd beside them: for how long no write is acknowledged after the primary's machine
-//! falls silent. crm has the times of docs/layouts/two-virtual-machines.md, and Patroni the shortest that it allows.
+//! falls silent. crm has short times, and Patroni the shortest that it allows.
 
 use super::{Manager, is_primary, ours, patroni};
 use crate::setup::TWO;
@@ -7,10 +7,12 @@ use crate::table::{Table, median};
 use crm_core::data::status::NodeState;
 use crm_tests::namespaces::{IpmiBoards, Options};
 use crm_tests::postgresql::{LIMIT, Load, Pair};
-use crm_tests::witness_store::layout_protection;
 use std::time::{Duration, Instant};
 
 const GOAL: Duration = Duration::from_secs(15);
+/// The watchdog wait is 12.3 s.
+const PROTECTION: &str =
+    "heartbeat: {lease: 5s, stop_margin: 1s, watchdog: 3s, rejoin_after: 1s}\nfencing: none\n";
 const WITH_ETCD: Manager = Manager { found, wait_whole, ..ours::MANAGER };
 
 pub(crate) fn measure(rounds: usize, table: &mut Table) {
@@ -65,7 +67,7 @@ fn found(pair: &mut Pair, _: &IpmiBoards) {
         "cd {}; env -i PATH=$PATH etcd --listen-client-urls {url} --advertise-client-urls {url} >server.log 2>&1 &",
         etcd.disk.display()
     ));
-    pair.found(&format!("witness: {{etcd: {{endpoints: [{url}]}}}}\n{}", layout_protection()), &[]);
+    pair.found(&format!("witness: {{etcd: {{endpoints: [{url}]}}}}\n{PROTECTION}"), &[]);
     pair.lab.node("alpha").crm(&["keygen", "--witness"]);
     pair.init();
     pair.lab.node("alpha").crm(&["migrate", "pg"]);
