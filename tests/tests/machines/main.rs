@@ -29,6 +29,7 @@ mod pacemaker_handover;
 mod pacemaker_pair;
 mod pair;
 mod postgresql;
+mod proxy_pair;
 mod random_faults;
 mod reboot;
 mod recorded_pair;

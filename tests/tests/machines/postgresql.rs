@@ -15,12 +15,13 @@ const MANUAL: &str = include_str!("../../../docs/layouts/postgresql.yaml");
 
 /// What the manual has an administrator type on both nodes. An emulated standby can need more than
 /// the usual 5 s to answer.
-const PREPARE: &str = "pg_conftool 15 main set listen_addresses '*' && cd /etc/postgresql/15/main && \
-    pg_conftool 15 main set wal_receiver_timeout 30s && \
+const PREPARE: &str = "v=$(ls /etc/postgresql) && cd /etc/postgresql/$v/main && \
+    pg_conftool $v main set listen_addresses '*' && \
+    pg_conftool $v main set wal_receiver_timeout 30s && \
     echo 'host all,replication replicator 10.9.0.0/24 scram-sha-256' >>pg_hba.conf && \
-    pg_ctlcluster 15 main reload && echo manual >start.conf && systemctl daemon-reload && \
+    pg_ctlcluster $v main reload && echo manual >start.conf && systemctl daemon-reload && \
     su - postgres -c 'umask 077; echo \"*:*:*:replicator:secret\" >.pgpass'";
-const PSQL: &str = "PGPASSWORD=secret /usr/lib/postgresql/15/bin/psql -XAtq \
+const PSQL: &str = "PGPASSWORD=secret /usr/lib/postgresql/*/bin/psql -XAtq \
     'host=10.9.0.100 user=replicator dbname=postgres sslmode=disable connect_timeout=10 keepalives_idle=2 tcp_user_timeout=5000'";
 
 #[test]
@@ -71,13 +72,15 @@ fn boot(nodes: &mut [Machine]) {
 }
 
 fn set_up(alpha: &mut Machine, beta: &mut Machine) {
-    beta.ok("pg_ctlcluster 15 main stop").unwrap();
+    let version = alpha.ok("ls /etc/postgresql").unwrap().trim().to_owned();
+    beta.ok(&format!("pg_ctlcluster {version} main stop")).unwrap();
     let role = "CREATE ROLE replicator LOGIN SUPERUSER REPLICATION PASSWORD 'secret'; CREATE TABLE t (n int)";
     alpha.until(&format!("echo \"{role}\" | su - postgres -c psql"), LONG).unwrap();
     let (_, service) = MANUAL.split_once("services:").unwrap();
     let slow = "interval: 10s\n    timeouts: {status: 2m}";
     let service = crm_tests::layouts::without_uplink(service)
         .replace("192.0.2.", "10.9.0.")
+        .replace("/15/", &format!("/{version}/"))
         .replace("sync: on", slow);
     let write = format!("printf '%s' '{CLUSTER}services:{service}' >/etc/crm/cluster.yaml");
     alpha.ok(&format!("{write} && crm init && systemctl start crmd")).unwrap();
@@ -87,7 +90,7 @@ fn set_up(alpha: &mut Machine, beta: &mut Machine) {
 
     let first = alpha.run_within("crm service init pg --yes", LONG).unwrap();
     assert!(first.code == 3 && first.text.contains("restart the server"), "{first:?}");
-    alpha.ok("pg_ctlcluster 15 main restart && sync").unwrap();
+    alpha.ok(&format!("pg_ctlcluster {version} main restart && sync")).unwrap();
     println!("{}", alpha.until("crm service init pg --yes --no-wait", LONG).unwrap());
     wait_in_sync(alpha, "beta");
 }
