@@ -318,7 +318,14 @@ drbd-9() {
     machine_tests --ignored drbd9::
 }
 
-debian-13() { CRM_DEBIAN=13 CRM_MACHINES_CACHE=$PWD/tests/.cache/machines-13 machines; }
+debian-13() {
+    local -x CRM_DEBIAN=13 CRM_MACHINES_CACHE=$PWD/tests/.cache/machines-13
+    local image
+    for image in fresh services postgresql; do tests/machines/prepare "$image"; done
+    prepare_machines
+    part machines cargo test --test machines
+    machine_tests --ignored getting_started:: postgresql:: proxy_pair:: reboot::
+}
 
 # ---------------------------------------------------------------- other platforms and packages
 aarch64() {
