@@ -132,10 +132,10 @@ pub(in crate::directed) fn longest_pauses(driver: &mut Driver) -> Option<()> {
     Some(())
 }
 
-/// The longest pause that all nodes survive, if a watchdog sets that limit.
+/// The longest pause that all nodes survive, if a watchdog or an early takeover sets that limit.
 fn watchdog_limit(world: &World) -> Option<Micros> {
     let limit = pause_limits(&world.cluster).into_iter().min_by_key(|it| it.longest)?;
-    matches!(limit.then, AfterPause::WatchdogStopsGroups | AfterPause::WatchdogResets)
+    (!matches!(limit.then, AfterPause::PowerOff | AfterPause::UnfencedTakeover))
         .then_some(limit.longest.0)
 }
 
