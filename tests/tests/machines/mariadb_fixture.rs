@@ -8,13 +8,14 @@ use crm_tests::machines::{Laboratory, Machine};
 
 use crate::minimal_nodes::LONG;
 
-/// Small servers on small machines.
+/// Small servers on small machines. The included folder names the certificate for MariaDB 11.
 const OPTIONS: &str = "[mysqld]
 bind-address=0.0.0.0
 innodb-log-file-size=8M
 innodb-buffer-pool-size=24M
 performance-schema=off
 skip-name-resolve
+!includedir /etc/mysql/conf.d
 ";
 
 /// Fills a volume with an empty shop, as the layouts say where.
@@ -31,7 +32,7 @@ pub(crate) fn fill(lab: &Laboratory, tree: &Path) {
 const INSERTER: &str = "number=0
 while :; do
     number=$((number + 1))
-    timeout 5 mariadb --no-defaults -h $1 -P $2 -u client --connect-timeout=1 -e \"insert into shop.orders values ($number)\" 2>>/root/$3.errors && echo $number $(date +%s.%N) >>/root/$3.acknowledged
+    timeout 5 mariadb --no-defaults --skip-ssl -h $1 -P $2 -u client --connect-timeout=1 -e \"insert into shop.orders values ($number)\" 2>>/root/$3.errors && echo $number $(date +%s.%N) >>/root/$3.acknowledged
 done
 ";
 
@@ -41,7 +42,7 @@ const SESSION: &str = "number=$(($(tail -n 1 /root/$3.acknowledged | cut -f 1) +
 while echo \"insert into shop.orders values ($number); select $number, unix_timestamp(now(3));\"; do
     number=$((number + 1))
     sleep 0.2
-done | mariadb --no-defaults -h $1 -P $2 -u client -N --unbuffered --skip-reconnect 2>>/root/$3.errors >>/root/$3.acknowledged
+done | mariadb --no-defaults --skip-ssl -h $1 -P $2 -u client -N --unbuffered --skip-reconnect 2>>/root/$3.errors >>/root/$3.acknowledged
 ";
 
 /// One database as its client knows it.
@@ -63,7 +64,9 @@ impl Shop {
     /// Waits until the server answers, and begins to insert through one connection, which any interruption ends.
     pub(crate) fn open_session(&self, client: &mut Machine) {
         let Self { address, port, .. } = self;
-        let ask = format!("mariadb --no-defaults -h {address} -P {port} -u client -e 'select 1'");
+        let ask = format!(
+            "mariadb --no-defaults --skip-ssl -h {address} -P {port} -u client -e 'select 1'"
+        );
         client.until(&format!("timeout 20 {ask} || ! sleep 2"), LONG * 2).unwrap();
         self.start(client, SESSION);
     }
@@ -109,7 +112,7 @@ impl Shop {
         let Self { name, address, port, .. } = self;
         client.ok(&format!("cp /root/{name}.acknowledged /root/{name}.told")).unwrap();
         let select = format!(
-            "mariadb --no-defaults -N -h {address} -P {port} -u client -e 'select id from shop.orders'"
+            "mariadb --no-defaults --skip-ssl -N -h {address} -P {port} -u client -e 'select id from shop.orders'"
         );
         client.ok(&format!("{select} >/root/{name}.there")).unwrap();
         let missing = client

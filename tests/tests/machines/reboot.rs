@@ -86,7 +86,7 @@ while :; do
         timeout 120 cat <&3' 2>>failed | grep complete >>served || { date >>failed; sleep 1; }
 done &
 while number=$((number + 1)); do
-    timeout 150 mariadb --no-defaults -h 10.9.0.100 -u client 2>>failed \
+    timeout 150 mariadb --no-defaults --skip-ssl -h 10.9.0.100 -u client 2>>failed \
         -e "BEGIN; INSERT INTO shop.orders VALUES ($number); DO SLEEP(1); COMMIT" &&
         echo $number $(date +%s.%N) >>db.acknowledged || { date >>failed; sleep 1; }
 done"#;
