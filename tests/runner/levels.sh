@@ -2,7 +2,7 @@
 # The levels of tests/run, and the steps that they and the tiers consist of.
 
 levels=(lints unit simulation namespaces upgrade machines fuzz load standbys stalls operator imports replicas page stores postgresql long machines-long
-    storage drbd-9 debian-13 aarch64 release)
+    storage drbd-9 ansible debian-13 aarch64 release)
 # What counts as released: a later version reads its files and talks to it.
 releases=(9ba4d64 b6502a8 52042f8 cbdb01f3 cecd83ba 3876c7fa)
 
@@ -32,6 +32,16 @@ scripts() {
     shellcheck --severity=warning --external-sources --check-sourced tests/run
 }
 
+# It finds the collection's own modules only where Ansible would have installed them.
+ansible_lint() (
+    installed=$(realpath -m "$target/ansible-lint")
+    rm -rf "$installed"
+    mkdir -p "$installed/ansible_collections/crm"
+    cp -r dist/ansible "$installed/ansible_collections/crm/cluster"
+    cd "$installed/ansible_collections/crm/cluster"
+    LC_ALL=C.UTF-8 ANSIBLE_COLLECTIONS_PATH=$installed ansible-lint --offline --strict --project-dir . . </dev/null 2>&1 | cat
+)
+
 # rustfmt leaves long comments and strings alone. Lower the limit when the count has fallen.
 long_lines() {
     local count limit=2400
@@ -49,6 +59,7 @@ source_lints() {
     cargo clippy --target-dir "$target/lints" --test '*' -- -D warnings
     licences
     scripts
+    ansible_lint
 }
 
 lints() {
@@ -256,6 +267,19 @@ stores() {
     nodes --include-ignored --nocapture witness_store
 }
 
+ansible() {
+    namespaces_packages
+    machine_packages
+    ansible_packages
+    need ufw ufw firewalld firewall-cmd dbus dbus-daemon
+    optimised
+    dist/build-deb "$target/ansible/crm.deb"
+    local scenario
+    for scenario in three-nodes proxy postgresql witness; do
+        part "$scenario" tests/ansible/run "$target/ansible/crm.deb" "$scenario"
+    done
+}
+
 # ---------------------------------------------------------------- virtual machines
 machine_images() { tests/machines/prepare; }
 
@@ -295,7 +319,7 @@ machines-long() {
     tests/machines/prepare fresh
     note "the tests that need DRBD 9 are left to the level drbd-9"
     prepare_machines
-    machine_tests --ignored --skip drbd9:: --skip storage:: --skip stalls:: --skip clean_reboots::
+    machine_tests --ignored --skip ansible:: --skip drbd9:: --skip storage:: --skip stalls:: --skip clean_reboots::
 }
 
 stalls() {
@@ -324,7 +348,8 @@ debian-13() {
     for image in fresh services postgresql; do tests/machines/prepare "$image"; done
     prepare_machines
     part machines cargo test --test machines
-    machine_tests --ignored getting_started:: postgresql:: proxy_pair:: reboot::
+    ansible_packages
+    machine_tests --ignored ansible:: getting_started:: postgresql:: proxy_pair:: reboot::
 }
 
 # ---------------------------------------------------------------- other platforms and packages

@@ -47,7 +47,12 @@ namespaces_packages() {
         samba smbd smbclient smbclient redis-server redis-server haproxy haproxy prometheus-alertmanager prometheus-alertmanager
 }
 
-lint_packages() { need shellcheck shellcheck; }
+lint_packages() { need shellcheck shellcheck ansible-lint ansible-lint; }
+
+ansible_packages() {
+    need ansible-core ansible-playbook python3-apt /usr/lib/python3/dist-packages/apt apt-utils apt-ftparchive \
+        gnupg gpg-agent openssh-client ssh busybox-static busybox jq jq
+}
 
 machine_packages() { need util-linux setpriv lowdown lowdown; }
 

@@ -109,6 +109,15 @@ impl Laboratory {
         Ok(machine)
     }
 
+    /// Switches a machine off, and gives it a new system disk. Its other disks stay as they are.
+    ///
+    /// # Errors
+    /// When the image cannot be copied.
+    pub fn reinstall(&self, machine: &mut Machine, system: System) -> Result<()> {
+        machine.power_cut()?;
+        images::copy_sparse(self.images.root(system), &machine.file("root"))
+    }
+
     /// Makes an empty disk for a machine, or for several: see [`super::machine::Disk`].
     ///
     /// # Errors

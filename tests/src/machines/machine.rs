@@ -77,6 +77,30 @@ pub struct Specification {
     pub processors: u8,
     /// Its disks besides the one with the system.
     pub disks: Vec<Disk>,
+    /// A third network card, for an administrator on the host.
+    pub management: Option<Management>,
+}
+
+/// A network that leads nowhere, except to the guest's ssh and to one folder of the host.
+#[derive(Debug, Clone)]
+pub struct Management {
+    /// The port on the host's loopback address at which the guest's ssh answers.
+    pub ssh_port: u16,
+    /// What the guest finds at [`Self::WEB_SERVER`].
+    pub served: PathBuf,
+}
+
+impl Management {
+    /// The address of the web server.
+    pub const WEB_SERVER: &str = "10.0.2.100";
+
+    fn network(&self) -> String {
+        let (port, server, folder) = (self.ssh_port, Self::WEB_SERVER, self.served.display());
+        format!(
+            "user,id=management,restrict=on,hostfwd=tcp:127.0.0.1:{port}-10.0.2.15:22,\
+             guestfwd=tcp:{server}:80-cmd:busybox httpd -i -h {folder}"
+        )
+    }
 }
 
 impl Specification {
@@ -88,6 +112,7 @@ impl Specification {
             memory: 384,
             processors: 1,
             disks: Vec::new(),
+            management: None,
         }
     }
 
@@ -146,6 +171,7 @@ impl Specification {
             memory: 128,
             processors: 1,
             disks: Vec::new(),
+            management: None,
         }
     }
 
@@ -262,6 +288,11 @@ impl Machine {
                 "-device",
                 &format!("virtio-net-pci,netdev=net{link},id=card{link},romfile=,mac={mac}"),
             ]);
+        }
+        if let Some(management) = &specification.management {
+            words.push_str(&format!(" lab.net=eth{}:10.0.2.15/24", cards.len()));
+            add(&["-netdev", &management.network()]);
+            add(&["-device", "virtio-net-pci,netdev=management,romfile="]);
         }
         let mut disks = specification.disks.clone();
         if specification.system != System::Bare {

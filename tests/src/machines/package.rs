@@ -47,7 +47,11 @@ impl Package {
     }
 }
 
-fn file() -> Result<PathBuf> {
+/// The package's file on the host.
+///
+/// # Errors
+/// When there is none.
+pub fn file() -> Result<PathBuf> {
     let path = std::env::var_os("CRM_PACKAGE")
         .map_or_else(|| images::cache().join("crm.deb"), PathBuf::from);
     if path.exists() { Ok(path) } else { Err(LabError::NoPackage(path)) }

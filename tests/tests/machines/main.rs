@@ -2,6 +2,7 @@
 //! they need and runs them.
 
 mod administration;
+mod ansible;
 mod boot;
 mod both_active;
 mod clean_reboots;

@@ -1,9 +1,9 @@
 //! `crm drbd create` with disks that are in use, and with power cuts.
 
 use crm_api::Exit;
-use crm_tests::machines::{Laboratory, Machine, on_both};
+use crm_tests::machines::{Laboratory, Machine, Specification, on_both};
 
-use super::{LONG, copy_key, expect, fresh_nodes};
+use super::{LONG, copy_key, expect, nodes_of};
 use crate::resource_files::guests_have_drbd_9;
 
 const REFUSED: i32 = Exit::Refused as i32;
@@ -28,7 +28,7 @@ const USES: [(&str, &str); 13] = [
 ];
 
 fn cluster(lab: &mut Laboratory, sizes: [u64; 2]) -> [Machine; 2] {
-    let mut nodes = fresh_nodes(lab, sizes);
+    let mut nodes = nodes_of(lab, Specification::fresh, sizes);
     on_both(&mut nodes, |node| node.ok("systemctl disable --now mariadb").map(drop)).unwrap();
     nodes[0].write_file("/etc/crm/cluster.yaml", CLUSTER).unwrap();
     nodes[0].ok("crm init && systemctl start crmd").unwrap();
@@ -75,6 +75,7 @@ fn a_refusal_changes_neither_node() {
     for (node, disk) in nodes.iter_mut().zip(&spare) {
         node.ok(&format!("cmp -n 20M {disk} /dev/zero")).unwrap();
         node.ok("! ls /etc/drbd.d /var/lib/crm | grep r0").unwrap();
+        node.ok("! grep 'cmd-timeout-long 0' /etc/drbd.d/global_common.conf").unwrap();
     }
 
     // A second volume gets its own numbers, and can be made from the other node.
@@ -88,6 +89,8 @@ fn a_refusal_changes_neither_node() {
     alpha
         .ok("grep 10.9.1.1:7789 /etc/drbd.d/r1.res && grep /dev/disk/by- /etc/drbd.d/r1.res")
         .unwrap();
+    let count = "grep -c 'cmd-timeout-long 0' /etc/drbd.d/global_common.conf";
+    assert_eq!(alpha.ok(count).unwrap().trim(), "1");
     alpha.ok("drbdadm primary r1 && mount -m /dev/drbd1 /e").unwrap();
 
     if !guests_have_drbd_9() {
