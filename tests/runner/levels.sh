@@ -34,12 +34,12 @@ scripts() {
 
 # It finds the collection's own modules only where Ansible would have installed them.
 ansible_lint() (
-    installed=$(realpath -m "$target/ansible-lint")
-    rm -rf "$installed"
+    installed=$(mktemp -d)
+    trap 'rm -rf -- "$installed"' EXIT
     mkdir -p "$installed/ansible_collections/crm"
     cp -r dist/ansible "$installed/ansible_collections/crm/cluster"
-    cd "$installed/ansible_collections/crm/cluster"
-    LC_ALL=C.UTF-8 ANSIBLE_COLLECTIONS_PATH=$installed ansible-lint --offline --strict --project-dir . . </dev/null 2>&1 | cat
+    cd "$installed/ansible_collections/crm/cluster" || exit
+    LC_ALL=C.UTF-8 ANSIBLE_COLLECTIONS_PATH=$installed ansible-lint --offline --strict --nocolor </dev/null 2>&1 | cat
 )
 
 # rustfmt leaves long comments and strings alone. Lower the limit when the count has fallen.

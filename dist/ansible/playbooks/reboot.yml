@@ -1,7 +1,7 @@
 ---
 # ansible-playbook crm.cluster.reboot -e crm_hosts=GROUP
 - name: Update and reboot one node at a time, while the others serve
-  hosts: "{{ crm_hosts }}"
+  hosts: "{{ crm_hosts | default('crm') }}"
   become: true
   gather_facts: false
   any_errors_fatal: true

@@ -1,7 +1,7 @@
 ---
 # ansible-playbook crm.cluster.upgrade -e crm_hosts=GROUP [-e crm_package=crm=VERSION]
 - name: Upgrade crm on one machine at a time, while the groups keep running
-  hosts: "{{ crm_hosts }}"
+  hosts: "{{ crm_hosts | default('crm') }}"
   become: true
   gather_facts: false
   serial: 1

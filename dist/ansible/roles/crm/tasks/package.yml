@@ -4,24 +4,27 @@
     gather_subset: ["!all", "!min", pkg_mgr]
   when: ansible_facts.pkg_mgr is not defined
 
+# The files are those of the manual, because apt refuses a second entry with another key.
 - name: Add the repository to apt
   when: ansible_facts.pkg_mgr == 'apt'
   block:
+    - name: Create apt's folder for keys
+      ansible.builtin.file:
+        path: /etc/apt/keyrings
+        state: directory
+        mode: "0755"
+
     - name: Write the repository's key
       ansible.builtin.copy:
-        dest: /usr/share/keyrings/crm.asc
+        dest: /etc/apt/keyrings/crm.asc
         content: "{{ crm_repository_key | trim }}\n"
         mode: "0644"
 
     - name: Write the repository's address
       ansible.builtin.copy:
-        dest: /etc/apt/sources.list.d/crm.sources
+        dest: /etc/apt/sources.list.d/crm.list
         content: |
-          Types: deb
-          URIs: {{ crm_repository }}/apt
-          Suites: stable
-          Components: main
-          Signed-By: /usr/share/keyrings/crm.asc
+          deb [signed-by=/etc/apt/keyrings/crm.asc] {{ crm_repository }}/apt stable main
         mode: "0644"
       # The address may have a password.
       diff: false
@@ -31,7 +34,7 @@
   block:
     - name: Write the repository's key
       ansible.builtin.copy:
-        dest: /etc/pki/rpm-gpg/RPM-GPG-KEY-crm
+        dest: /etc/pki/rpm-gpg/crm.asc
         content: "{{ crm_repository_key | trim }}\n"
         mode: "0644"
 
@@ -40,7 +43,7 @@
         name: crm
         description: crm
         baseurl: "{{ crm_repository }}/rpm"
-        gpgkey: file:///etc/pki/rpm-gpg/RPM-GPG-KEY-crm
+        gpgkey: file:///etc/pki/rpm-gpg/crm.asc
         gpgcheck: true
         repo_gpgcheck: true
       diff: false
