@@ -19,12 +19,13 @@
       ansible.builtin.apt:
         name: postgresql-{{ postgresql_version }}
 
-    - name: Let the other node connect
+    - name: Prepare the server for replication
       ansible.builtin.lineinfile:
         path: "{{ postgresql_directory }}/{{ item.file }}"
         line: "{{ item.line }}"
       loop:
         - {file: postgresql.conf, line: "listen_addresses = '*'"}
+        - {file: postgresql.conf, line: "wal_log_hints = on"}
         - {file: pg_hba.conf, line: "host all,replication replicator {{ replication_network }} scram-sha-256"}
 
     - name: Store the password of the replication

@@ -40,7 +40,7 @@ def is_voter(facts: Facts) -> bool:
 
 
 def conflict(found: Mapping[str, Facts], nodes: Mapping[str, Facts]) -> str:
-    names = sorted({facts["cluster"] for facts in found.values() if facts["is_installed"]})
+    names = sorted({facts["cluster"] for facts in found.values() if facts["cluster"]})
     if len(names) > 1:
         return f"the hosts belong to the clusters {', '.join(names)}; give each its own play"
 
@@ -62,8 +62,10 @@ def obstacle_to_founding(found: Mapping[str, Facts]) -> str:
     if not all(facts["is_installed"] for facts in found.values()):
         return ""  # Only in check mode.
 
-    listed = {node["name"] for facts in found.values() for node in facts["nodes"]}
+    listed = {node["name"] for facts in found.values() for node in facts.get("nodes", [])}
     missing = sorted(listed - {facts["node"] for facts in found.values()})
+    if not listed:
+        return "no node takes part in this run"
     if not missing:
         return ""
     return (

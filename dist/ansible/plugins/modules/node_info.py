@@ -15,6 +15,10 @@ options:
     description: The key file with which the machine's own is compared.
     type: str
     required: true
+  is_witness:
+    description: A witness is not asked about the configuration, because it lacks the agents.
+    type: bool
+    default: false
 """
 
 import json
@@ -23,6 +27,11 @@ from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.crm.cluster.plugins.module_utils.program import Crm
+
+
+def has_our_program(module: AnsibleModule) -> bool:
+    """Pacemaker's shell is called `crm` too."""
+    return bool(module.get_bin_path("crm") and module.get_bin_path("crmd"))
 
 
 def has_keys(wanted: str) -> bool:
@@ -50,9 +59,13 @@ def read_setup(crm: Crm) -> dict[str, Any]:
 
 def main() -> None:
     secret = {"type": "str", "required": True, "no_log": True}
-    module = AnsibleModule({"configuration": secret, "authkeys": secret}, supports_check_mode=True)
-    if not module.get_bin_path("crm"):
-        module.exit_json(changed=False, is_installed=False, node=None, has_state=False)
+    module = AnsibleModule(
+        {"configuration": secret, "authkeys": secret, "is_witness": {"type": "bool", "default": False}},
+        supports_check_mode=True,
+    )
+    is_installed = has_our_program(module)
+    if module.params["is_witness"] or not is_installed:
+        module.exit_json(changed=False, is_installed=is_installed, cluster=None, node=None, has_state=False)
 
     crm = Crm(module)
     setup = read_setup(crm)

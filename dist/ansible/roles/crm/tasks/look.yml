@@ -3,4 +3,5 @@
   crm.cluster.node_info:
     configuration: "{{ crm_configuration | string }}"
     authkeys: "{{ crm_authkeys | string }}"
+    is_witness: "{{ crm_witness }}"
   register: crm_node

@@ -11,7 +11,7 @@
     - crm_leader.has_witness_keys or not ansible_check_mode
   vars:
     crm_witness_file: "{{ crm_witness_text.content | default('') | b64decode | from_yaml or {} }}"
-    crm_witness_entry: "{{ {'port': crm_node.port, 'clusters': {crm_node.cluster: {} } } }}"
+    crm_witness_entry: "{{ {'port': crm_leader.port, 'clusters': {crm_leader.cluster: {} } } }}"
   block:
     - name: Read the witness's key on a node
       ansible.builtin.slurp:
@@ -22,7 +22,7 @@
 
     - name: Write the witness's key
       ansible.builtin.copy:
-        dest: /etc/crm/witness/{{ crm_node.cluster }}.authkeys
+        dest: /etc/crm/witness/{{ crm_leader.cluster }}.authkeys
         content: "{{ crm_witness_key.content | b64decode }}"
         owner: root
         mode: "0600"
@@ -43,7 +43,7 @@
         mode: "0644"
         backup: true
       register: crm_witness_edit
-      when: crm_node.cluster not in crm_witness_file.clusters | default({})
+      when: crm_leader.cluster not in crm_witness_file.clusters | default({})
 
     - name: Start the witness
       ansible.builtin.systemd:
