@@ -48,7 +48,7 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # Four levels take servers or a toolchain from conda-forge.
+      # Some levels take servers or tools from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
       - run: rustup component add clippy rustfmt
       - run: tests/run ${{ matrix.level }}
