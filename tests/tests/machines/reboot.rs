@@ -140,7 +140,7 @@ fn r44_reboots_fail_no_request_and_stop_at_the_first_failure() {
 #[test]
 #[ignore = "long: about ten minutes; tests/run machines-long"]
 fn r44_the_manuals_update_installs_a_new_kernel_while_root_has_a_password() {
-    let update = MANUAL.lines().find(|line| line.trim().starts_with("update: apt-get")).unwrap();
+    let update = MANUAL.lines().find(|line| line.trim().starts_with("update: ")).unwrap();
     let mut site = Site::new(&format!("reboot:\n{update}"));
     for node in [&mut site.busy, &mut site.idle] {
         assert_eq!(node.run_within(UPDATES, LONG).unwrap().code, 0);
