@@ -31,6 +31,7 @@ mod intruder;
 mod ipmi;
 mod joins;
 mod keepalived_comparison;
+mod keepalived_handover;
 mod load;
 mod mariadb;
 mod missing_watchdog;
