@@ -216,6 +216,8 @@ imports() {
         redis-server redis-server mariadb-server mariadbd
     cargo test --test integration -- --ignored --nocapture every_option:: pacemaker_placement::
     nodes --ignored --nocapture imported_files redis:: mariadb::
+    use_optimised_program
+    nodes --ignored --nocapture keepalived_handover::
 }
 
 replicas() {
@@ -361,6 +363,14 @@ aarch64() {
 
 release() {
     need lowdown lowdown rpm rpmbuild python3-venv /usr/share/doc/python3-venv lintian lintian rpmlint rpmlint
+    need gpg gpg gpg-agent gpg-agent apt-utils apt-ftparchive createrepo-c createrepo_c mmdebstrap mmdebstrap
+    lint_packages
+    local actionlint
+    actionlint=$(conda_program actionlint 1.7.12 actionlint)
+    part workflows "$actionlint"
+
     dist/build-packages "$target/packages"
-    tests/debian/packages "$target/packages"
+    part packages tests/debian/packages "$target/packages"
+    part repositories tests/debian/repositories "$target/packages"
+    part update-command tests/debian/update-command
 }
