@@ -99,6 +99,39 @@ fn as6_a_start_replaces_an_unnoticed_mount_at_its_own_mount_point() {
     shell(&lab, "beta", "findmnt -no OPTIONS /run/lock/data | grep -v noexec");
 }
 
+/// Lets beta take over beside a mount that is newer than its last readiness check.
+fn take_over_beside(mount: &str) -> (Laboratory, Vec<Disk>) {
+    let (lab, disks) = found(TWO, EXTERNAL, "10m");
+    lab.wait_ready();
+    shell(&lab, "beta", mount);
+    lab.power_off("alpha");
+    (lab, disks)
+}
+
+#[test]
+#[ignore = "tests/run standbys"]
+fn as6_an_external_agent_does_not_start_beside_an_unnoticed_mount() {
+    let (lab, _disks) = take_over_beside("mount /dev/pts/san /run/lock/look");
+    lab.wait("the start is refused", PATIENCE, |lab| lab.logs().contains("may be stale"));
+    shell(&lab, "beta", "! findmnt /run/lock/data");
+}
+
+#[test]
+#[ignore = "tests/run standbys"]
+fn as6_an_external_agent_does_not_adopt_an_unnoticed_mount() {
+    let (lab, _disks) = take_over_beside("mount -o noexec /dev/pts/san /run/lock/data");
+    lab.wait_running("files", "beta");
+    shell(&lab, "beta", "findmnt -no OPTIONS /run/lock/data | grep -v noexec");
+}
+
+#[test]
+#[ignore = "tests/run standbys"]
+fn external_agents_of_one_group_may_mount_a_disk_twice() {
+    let second = EXTERNAL.replace("lock/data", "lock/look");
+    let (lab, _disks) = found(TWO, &format!("{EXTERNAL}, {second}"), "10m");
+    shell(&lab, "alpha", "findmnt /run/lock/data; findmnt /run/lock/look");
+}
+
 /// Shrinks a node's device to nothing, or restores it. The device file and the cache stay.
 fn set_readable(lab: &Laboratory, node: &str, is_readable: bool) {
     let script = format!(

@@ -103,6 +103,7 @@ pub(crate) struct AgentCalls {
     finished: EventSender<CallFinished>,
     open: Rc<RefCell<SortedMap<OpId, oneshot::Sender<()>>>>,
     degraded: progress_events::Degraded,
+    disks: Rc<external_mounts::MountedDisks>,
     /// The readiness checks in progress, each with the sender that cancels it.
     readiness: Vec<(GroupId, oneshot::Sender<()>, tokio::task::JoinHandle<()>)>,
 }
@@ -115,14 +116,15 @@ impl AgentCalls {
             open: Rc::default(),
             readiness: Vec::new(),
             degraded: progress_events::Degraded::default(),
+            disks: Rc::default(),
         }
     }
 
     /// Starts a call, which ends with [`CallFinished`].
     pub(crate) fn run(&mut self, operation: Operation) {
-        let (cancel, cancelled) = oneshot::channel();
+        let (cancel, mut cancelled) = oneshot::channel();
         self.open.borrow_mut().insert(operation.op, cancel);
-        let (context, open) = (self.context.clone(), self.open.clone());
+        let (context, open, disks) = (self.context.clone(), self.open.clone(), self.disks.clone());
         let (degraded, finished) = (self.degraded.clone(), self.finished.clone());
         // No call of a readiness check runs beside a start or a stop of its group.
         let changes = operation.action != Action::Status;
@@ -133,8 +135,13 @@ impl AgentCalls {
                 let _ = cancel.send(());
                 let _ = tokio::time::timeout(CANCELLED_CHECK_WAIT, check).await;
             }
-            let (result, watches) = call_agent(&context, &operation, cancelled).await;
+            let refusal = disks.refuse_start(&context, &operation, &mut cancelled).await;
+            let (result, watches) = match refusal {
+                Some(refusal) => (refusal, Vec::new()),
+                None => call_agent(&context, &operation, cancelled).await,
+            };
             open.borrow_mut().remove(&operation.op);
+            disks.note(&operation, result.outcome);
             mount_order::after_call(&operation, result.outcome);
             degraded.note(&context.to_loop, &operation, &result);
             let operation = Box::new(operation);

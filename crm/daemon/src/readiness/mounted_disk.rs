@@ -1,13 +1,11 @@
 //! Finds a resource's disk that is mounted on this standby although the resource does not run.
 
 use crate::executor::ReadOnlyCalls;
-use crate::executor::external_mounts::as_built_in;
+use crate::executor::external_mounts::{DISK_MOUNTED, as_built_in};
 use crm_core::data::operation::{OpResult, Operation};
 use crm_core::data::readiness::ReadinessFault;
 use tokio::sync::oneshot;
 
-/// The attribute of `status` for such a mount: `ro` or `rw`, and then a description.
-const DISK_MOUNTED: &str = "disk_mounted";
 const DETAIL_CHARS_MAX: usize = 200;
 
 /// `status` is the result of `operation`.
