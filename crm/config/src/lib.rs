@@ -54,7 +54,10 @@ pub use redact::{
     ChangedValue, Redacted, Redactor, changed_values, is_redacted, redact, secrets_in, secrets_of,
     without_secrets,
 };
-pub use rules::{BootEntry, Here, MeasuredGap, Mismatch, StartedAtBoot, UnfitWatchdog};
+pub use rules::{
+    BootEntry, Here, MeasuredGap, Mismatch, StartedAtBoot, UnfitWatchdog,
+    addresses_of_alike_devices,
+};
 pub use sbd::{Sbd, SbdTimes};
 pub use templates::{DraftError, DraftProtection, draft};
 pub use unfinished::TO_FILL_IN;

@@ -82,6 +82,17 @@ fn switches(device: &FenceDevice) -> Vec<Switch> {
     }
 }
 
+/// The addresses of two devices that would switch the same machine, if those were the same host.
+#[must_use]
+pub fn addresses_of_alike_devices(one: &FenceDevice, other: &FenceDevice) -> Option<[String; 2]> {
+    let others = switches(other);
+    switches(one).into_iter().find_map(|own| {
+        let alike =
+            others.iter().find(|it| it.plug == own.plug && it.selectors == own.selectors)?;
+        Some([own.address?, alike.address.clone()?])
+    })
+}
+
 impl Rulebook<'_> {
     pub(super) fn fence_wiring(&mut self) {
         let Fencing::Devices { devices, .. } = &self.cluster.fencing else { return };

@@ -23,6 +23,7 @@ mod timing;
 mod volumes;
 
 pub(crate) use agents::suggest_agent;
+pub use fence_wiring::addresses_of_alike_devices;
 pub use measured::{BootEntry, Here, MeasuredGap, Mismatch, StartedAtBoot, UnfitWatchdog};
 pub(crate) use timing::{DAEMON_RESTART, KEEPALIVE_MIN};
 

@@ -1,14 +1,15 @@
-//! Finds fencing devices that this node cannot log in to, or that would power off this node instead
-//! of their target.
+//! Finds fencing devices that this node cannot log in to, or that would power off another node than
+//! their target.
 
 use super::{Slip, at};
 use crate::machine::{text_of, tool_output};
-use crm_config::Mismatch;
+use crm_config::{Mismatch, addresses_of_alike_devices};
 use crm_core::model::{Cluster, FenceDevice, Fencing};
 use crm_core::types::digest::digest;
 use crm_core::types::id::NodeId;
 use nix::sys::signal::{SigSet, Signal};
 use std::io::ErrorKind;
+use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -39,6 +40,36 @@ pub(super) fn check(state: &Path, cluster: &Cluster, me: &NodeId, bmc: &str) -> 
         }
     }
     all
+}
+
+/// Finds a device that one node has by its name, and another by its address. Only such a pair costs
+/// a lookup. That may block, so the daemon's readiness checks leave this out.
+pub(super) fn shared_under_two_names(cluster: &Cluster) -> Vec<Mismatch> {
+    let mut all = Vec::new();
+    for node in cluster.nodes.iter().map(|it| &it.id) {
+        for (index, device) in devices(cluster, node).iter().enumerate() {
+            let mut others = cluster.nodes.iter().map(|it| &it.id).filter(|it| *it != node);
+            let slip = others.find_map(|other| {
+                let theirs = devices(cluster, other).iter();
+                let mut pairs = theirs.filter_map(|it| addresses_of_alike_devices(device, it));
+                let [name, address] = pairs.find(|[name, address]| resolves_to(name, address))?;
+                let what = format!(
+                    "nodes `{node}` and `{other}` are fenced by the same device, because {name} \
+                     is {address}"
+                );
+                Some((what, "give each node its own BMC or `plug`".to_owned()))
+            });
+            all.extend(at(format!("fencing/{node}/{index}"), slip));
+        }
+    }
+    all
+}
+
+fn resolves_to(name: &str, address: &str) -> bool {
+    let (Err(_), Ok(address)) = (name.parse::<IpAddr>(), address.parse::<IpAddr>()) else {
+        return false;
+    };
+    (name, 0).to_socket_addrs().is_ok_and(|mut found| found.any(|it| it.ip() == address))
 }
 
 /// Why a drill of `node` would switch this machine off.
@@ -146,6 +177,24 @@ fn wiring(cluster: &Cluster, node: &NodeId) -> String {
 mod tests {
     use super::*;
     use crm_test_support::TempDir;
+
+    #[test]
+    fn a_device_under_its_name_and_its_address_is_found() {
+        for (agent, of_a, of_b, is_shared) in [
+            ("fence_ipmilan", "ip: localhost", "ip: 127.0.0.2", false),
+            ("fence_ipmilan", "ip: localhost", "ip: 127.0.0.1, ipport: 6231", false),
+            ("fence_apc", "ip: localhost, plug: 1", "ip: 127.0.0.1, plug: 2", false),
+            ("fence_ipmilan", "ip: localhost", "ip: 127.0.0.1", true),
+            ("fence_apc", "ip: 127.0.0.1, plug: 1", "ip: localhost, plug: 1", true),
+        ] {
+            let text = format!(
+                "cluster: x\nnodes: {{a: {{links: [10.0.0.1]}}, b: {{links: [10.0.0.2]}}}}\n\
+                 fencing:\n  a: {{agent: {agent}, {of_a}}}\n  b: {{agent: {agent}, {of_b}}}\n"
+            );
+            let found = shared_under_two_names(&crm_config::parse(&text).expect("valid"));
+            assert_eq!(found.len(), usize::from(is_shared), "{text}");
+        }
+    }
 
     #[test]
     fn a_device_with_the_address_of_the_own_bmc_is_found() {

@@ -23,6 +23,7 @@ pub fn mismatches(state: &Path, cluster: &Cluster, me: Option<&NodeId>) -> Vec<M
         all.extend(volumes::confined(cluster));
         all.extend(lacks_nftables(cluster));
         all.extend(fence_wiring::check(state, cluster, me, &fence_wiring::bmc_settings()));
+        all.extend(fence_wiring::shared_under_two_names(cluster));
     }
     all
 }
