@@ -29,6 +29,21 @@ pub(crate) fn started_at_boot(root: &Path, cluster: &Cluster) -> Vec<StartedAtBo
     found
 }
 
+/// A warning for a virtual machine on which `drbd.service` connects a copy before the agent would.
+pub(crate) fn early_drbd(root: &Path, cluster: &Cluster) -> Option<String> {
+    let is_brought_up_by_agent = |resource: &Resource| {
+        resource.agent.class == AgentClass::Own
+            && resource.agent.name == "drbd"
+            && resource.params.get("up").is_none_or(|up| up != "never")
+    };
+    let mut resources = cluster.groups.iter().flat_map(|group| &group.resources);
+    let unit = unit(root, "drbd").filter(|_| resources.any(is_brought_up_by_agent))?;
+    Some(format!(
+        "{unit} connects DRBD before crm can notice a revert to a snapshot, which may damage the \
+         good copy; run `systemctl disable {unit}`, or set `up: never` if you need that unit"
+    ))
+}
+
 fn starters(root: &Path, resource: &Resource) -> Option<BootEntry> {
     let name = resource.agent.name.as_str();
     let by_class = match &resource.agent.class {
@@ -115,6 +130,26 @@ mod tests {
     use super::*;
     use crm_test_support::TempDir;
     use std::os::unix::fs::symlink;
+
+    #[test]
+    fn the_unit_of_drbd_is_named_only_if_the_agent_would_bring_the_resource_up() {
+        let root = TempDir::new();
+        let warns = |resource: &str| {
+            let text = format!(
+                "cluster: x\nnodes: {{a: {{links: [10.0.0.1]}}, b: {{links: [10.0.0.2]}}}}\n\
+                 fencing: none\ngroups:\n  g: {{resources: [{resource}]}}\n"
+            );
+            early_drbd(root.path(), &crm_config::parse(&text).expect(resource)).is_some()
+        };
+        assert!(!warns("drbd: r0"));
+
+        let wants = root.join("etc/systemd/system/multi-user.target.wants");
+        fs::create_dir_all(&wants).expect("directories");
+        symlink("/lib/systemd/system/drbd.service", wants.join("drbd.service")).expect("a link");
+        assert!(!warns("vip: 10.0.0.9/24"));
+        assert!(!warns("drbd: {drbd_resource: r0, up: never}"));
+        assert!(warns("drbd: r0"));
+    }
 
     #[test]
     fn resources_that_start_at_boot_are_found() {

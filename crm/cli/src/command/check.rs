@@ -39,7 +39,11 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
     let is_accepted = checked.cluster.is_some()
         && store.as_ref().is_none_or(|store| store.severity() != Some(Severity::Error));
     let mut not_ready = not_ready(place, checked.cluster.as_ref(), &here);
-    let drbd = checked.cluster.as_ref().map(drbd_review::warnings).unwrap_or_default();
+    let mut drbd = checked.cluster.as_ref().map(drbd_review::warnings).unwrap_or_default();
+    if let Some(cluster) = checked.cluster.as_ref().filter(|_| here.node.is_some() && is_virtual())
+    {
+        drbd.extend(crate::started_at_boot::early_drbd(Path::new("/"), cluster));
+    }
     // This node reports its own file to the cluster too.
     not_ready.retain(|line| !drbd.iter().any(|finding| line.ends_with(finding)));
     let pauses = checked.cluster.as_ref().map(crm_config::pause_limits).unwrap_or_default();
