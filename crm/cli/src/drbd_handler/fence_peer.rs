@@ -34,8 +34,14 @@ const REPORT_TIME: Duration = Duration::from_millis(300);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn run(call: &Call) -> u8 {
-    let is_promotion = !is_primary(call);
-    match retry(timeout(is_promotion), || attempt(call, is_promotion)) {
+    let mark = |is_promotion| retry(timeout(is_promotion), || attempt(call, is_promotion));
+    let result = match is_primary(call) {
+        true => mark(false),
+        // DRBD 9's tools may only have been too slow to show the role. A refusal would leave a
+        // Primary suspended, so ask again. A promotion cannot have ended, because it waits for us.
+        false => mark(true).or_else(|why| if is_primary(call) { mark(false) } else { Err(why) }),
+    };
+    match result {
         Ok((message, code)) => {
             log(NAME, &format!("{}: {message}; answering {code}", call.resource));
             code

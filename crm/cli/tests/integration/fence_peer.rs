@@ -180,6 +180,16 @@ fn a_promotion_that_has_outlived_its_daemon_is_refused() {
     assert_eq!(daemon.changes(), []);
 }
 
+#[test]
+fn a_primary_whose_role_was_unreadable_at_first_is_not_refused_as_a_promotion() {
+    let stand_in =
+        StandIn::new().says("exists resource name:r0 role:Primary suspended:no\nexists -\n");
+    stand_in.on("events2", r#"[ "$(grep -c events2 "$here/calls")" -gt 1 ] || exit 20"#);
+    let daemon = Daemon::new(&stand_in, status(Some("alpha"), &[], NodeState::Dead), vec![done()]);
+    daemon.told.lock().expect("lock").is_starting = true;
+    assert_eq!(fence(&daemon, &stand_in, "r0"), 7);
+}
+
 /// DRBD goes by `uname -n`, the cluster by the name in its configuration.
 #[test]
 fn i8_the_peer_is_known_by_any_form_of_its_host_name() {
