@@ -44,6 +44,29 @@ fn a_device_is_mounted_reported_and_unmounted() {
 }
 
 #[test]
+fn a_disk_that_cannot_be_checked_is_degraded_and_keeps_running() {
+    isolated(|directory| {
+        let Some(device) = device(directory, "image", "mkfs.ext4 -q") else { return };
+        let state = directory_in(directory, "state");
+        tool(&format!("mount -t tmpfs -o size=64k tmpfs {}", state.display()));
+        let data = filesystem(directory, &device, &directory.join("data"), "ext4");
+        let is_degraded = || {
+            let lines = data.run("status").ok().lines;
+            lines.iter().any(|line| line.starts_with("attribute degraded the disk"))
+        };
+        data.run("start").ok();
+        assert!(!is_degraded());
+
+        tool(&format!("mount -o remount,ro {}", state.display()));
+        assert!(is_degraded());
+        tool(&format!("mount -o remount,rw {}", state.display()));
+        assert!(!is_degraded());
+        data.run("stop").ok();
+        tool(&format!("losetup -d {device}"));
+    });
+}
+
+#[test]
 fn a_missing_device_or_mount_point_is_named() {
     isolated(|directory| {
         let at = directory_in(directory, "data");

@@ -39,7 +39,18 @@ pub(super) fn check_mounted(call: &Call, spec: &MountSpec, mount: &Mount) -> Out
         // If it is back under another number, a restart does help.
         devices = vec![spec.source.resolve().map_err(|_| lost(Failure::generic("is gone")))?];
     }
-    fault(call, "read", &devices, call.context.probe_deadline()).map(lost).map_or(Ok(()), Err)
+    match fault(call, "read", &devices, call.context.probe_deadline()) {
+        Ok(found) => found.map(lost).map_or(Ok(()), Err),
+        Err(error) => {
+            let text = format!(
+                "the disk {} cannot be checked: {error}; check the free memory and the space in {}",
+                spec.source,
+                call.context.state_dir.display()
+            );
+            call.channel.attribute("degraded", text);
+            Ok(())
+        }
+    }
 }
 
 /// DRBD may suspend its I/O, so its agent is the judge. But DRBD notices a dead disk only through a
@@ -80,27 +91,33 @@ pub(super) fn check_unmounted(call: &Call, spec: &MountSpec, device: PathBuf) ->
         return Ok(());
     }
     let found = fault(call, "standby-read", &[device], call.context.deadline.for_probe());
-    let Some(why) = found else { return Ok(()) };
+    let Ok(Some(why)) = found else { return Ok(()) };
     let text = format!("{} {why}; check this node's path to the disk", spec.source);
     Err(Failure::generic(text).outside())
 }
 
-/// One device that answers is enough, because btrfs may be a mirror.
-fn fault(call: &Call, name: &str, devices: &[PathBuf], deadline: Deadline) -> Option<Failure> {
-    let check = BackgroundCheck::named(call, name).ok()?;
+/// One device that answers is enough, because btrfs may be a mirror. An error means that the read
+/// could not be tried.
+fn fault(
+    call: &Call,
+    name: &str,
+    devices: &[PathBuf],
+    deadline: Deadline,
+) -> io::Result<Option<Failure>> {
+    let check = BackgroundCheck::named(call, name)?;
     if !check.has_ended_within(LATE_ANSWER_COUNTS_FOR) {
         check.forget_result();
         let read = || {
             let errors: Option<Vec<String>> = devices.iter().map(|it| read_error(it)).collect();
             errors.and_then(|mut all| all.pop()).unwrap_or_default()
         };
-        if !check.run(deadline, read).ok()? {
-            return Some(Failure::generic("does not answer").silent(Silent::Disk));
+        if !check.run(deadline, read)? {
+            return Ok(Some(Failure::generic("does not answer").silent(Silent::Disk)));
         }
     }
-    let error = check.result().filter(|it| !it.is_empty());
+    let error = check.result().ok_or_else(|| io::Error::other("the result was not stored"))?;
     check.forget_result();
-    error.map(Failure::generic)
+    Ok((!error.is_empty()).then(|| Failure::generic(error)))
 }
 
 /// Other errors, such as a missing permission or a SCSI reservation, do not show a fault of the
