@@ -75,6 +75,33 @@ fn a_cluster_of_debians_gets_what_pg_ctlcluster_gives_it() {
 
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
+fn the_variables_of_a_former_unit_are_named_without_their_values() {
+    isolated(|directory| {
+        let pair = Pair::without_standby(directory, "");
+        let inspect = || pair.node("a", "").run("inspect").ok().stdout;
+        assert!(!inspect().contains("variables"), "the agent has started this server");
+
+        let log = pair.datadir("a").join("unit.log").display().to_string();
+        for more in [None, Some(("WALG_KEY", "hunter2"))] {
+            pair.node("a", "a").run("stop").ok();
+            let mut start =
+                as_postgres("pg_ctl", &["start", "-o", "--port=5501", "-l", &log, "-D"]);
+            start
+                .env_clear()
+                .envs([("PATH", "/usr/sbin:/usr/bin"), ("INVOCATION_ID", "1")])
+                .envs(more);
+            assert!(start.arg(pair.datadir("a")).output().expect("pg_ctl").status.success());
+
+            let found = inspect();
+            assert_eq!(found.contains("variables"), more.is_some(), "{found}");
+            assert_eq!(found.contains("unit: WALG_KEY;"), more.is_some(), "{found}");
+            assert!(!found.contains("hunter2"), "{found}");
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs postgresql: tests/run namespaces"]
 fn the_files_and_settings_of_a_former_manager_are_taken_over() {
     isolated(|directory| {
         let (pair, at) = (Pair::without_standby(directory, ""), directory.display());

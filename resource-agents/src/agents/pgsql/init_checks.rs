@@ -16,6 +16,8 @@ use super::server::launch::Launch;
 use super::server::{programs, settings, takeover};
 use super::{Instance, managed_settings};
 use crate::contract::{Call, Failure, Outcome};
+use crate::shared::procfs;
+use crate::supervised::environment;
 
 /// A setting, an SQL condition for a bad value, an SQL expression for a good one, and the reason.
 const SETTINGS: [[&str; 4]; 12] = [
@@ -93,6 +95,7 @@ pub(super) fn inspect(call: &Call, instance: &Instance) -> Outcome {
     lines.extend(session.ask(&FINDINGS)?.lines().map(str::to_owned));
     let at_risk = session.ask(&[concat!("SELECT ", logical_slots::at_risk!())])?;
     lines.extend(logical_slots::warning(&at_risk).map(|warning| format!("note: {warning}")));
+    lines.extend(lost_variables(&session).map(|warning| format!("note: {warning}")));
     if instance.datadir.join("pg_wal").is_symlink() && call.parameters.text("waldir").is_none() {
         lines.push("note: pg_wal is a link; set `waldir`, or a node without data gets its WAL inside the data directory".to_owned());
     }
@@ -139,6 +142,39 @@ fn same_port(session: &Session<'_>) -> Outcome {
         _ => Ok(()),
     }
 }
+
+/// Names the variables that the server has from its systemd unit, and would lose at its next start.
+/// Their values may be secrets.
+fn lost_variables(session: &Session<'_>) -> Option<String> {
+    let bytes = procfs::read_bytes(format!("/proc/{}/environ", session.pid)).ok()?;
+    let text = String::from_utf8_lossy(&bytes);
+    let mut names = Vec::from_iter(text.split('\0').filter_map(|it| Some(it.split_once('=')?.0)));
+    // A server that was started from a shell has all variables of that login.
+    if !names.contains(&"INVOCATION_ID") {
+        return None;
+    }
+
+    let kept = Launch::of(session.instance).ok()?.environment();
+    names.retain(|name| {
+        let is_automatic = AUTOMATIC_NAMES.split(' ').any(|it| it == *name)
+            || AUTOMATIC_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+            || environment::is_ours(name);
+        !is_automatic && kept.iter().all(|(own, _)| own != name)
+    });
+    (!names.is_empty()).then(|| {
+        format!(
+            "crm starts the server without these variables of its systemd unit: {}; set them in \
+             the commands that need them, or on Debian in the file `environment` beside \
+             postgresql.conf",
+            names.join(", ")
+        )
+    })
+}
+
+/// Variables that systemd, a shell, `pg_ctl` or a packaged unit sets without the operator.
+const AUTOMATIC_NAMES: &str = "_ HOME LANG LANGUAGE LOGNAME OLDPWD PATH PWD SHELL SHLVL USER \
+    PGDATA PGLOCALEDIR PGPORT PGSYSCONFDIR RUNTIME_DIRECTORY";
+const AUTOMATIC_PREFIXES: [&str; 4] = ["LC_", "MEMORY_PRESSURE_", "PG_", "SYSTEMD_"];
 
 /// A setting, its new value, and the reason.
 type Proposal = (String, String, &'static str);
