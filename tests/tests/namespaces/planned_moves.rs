@@ -81,6 +81,21 @@ fn begin_drain(lab: &Laboratory) -> TcpStream {
 }
 
 #[test]
+fn a_failing_nft_is_reported_before_a_drain_needs_it() {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    lab.node("beta").script("mount --bind /bin/false \"$(command -v nft)\"");
+    let group = format!("  web: {{drain: 5s, resources: [vip: {WEB}/24]}}\n");
+    lab.found(&patient(&with_device(&lab, &group)));
+    let is_reported = |lab: &Laboratory| {
+        lab.node("alpha").run("crm", &["status"]).stdout.contains("`nft`, which fails")
+    };
+    lab.wait("the fault is reported", LIMIT, is_reported);
+
+    lab.node("beta").script("umount \"$(command -v nft)\"");
+    lab.wait("no node reports the fault", LIMIT, |lab| !is_reported(lab));
+}
+
+#[test]
 fn r43_open_connections_finish_and_new_ones_wait_for_the_next_node() {
     let lab = pair("100s");
     lab.node("alpha").script("nft add table inet mine");

@@ -486,7 +486,8 @@ impl Worker {
             }
             None => {
                 let (context, bmc) = (self.context.clone(), self.bmc.clone());
-                tokio::task::spawn_local(self.machine.clone().check(order, context, bmc, to_loop));
+                let (machine, held) = (self.machine.clone(), self.held.clone());
+                tokio::task::spawn_local(machine.check(order, context, bmc, held, to_loop));
             }
         }
     }

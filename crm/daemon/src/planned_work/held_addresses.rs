@@ -7,8 +7,8 @@ use crate::executor::{CallContext, helper_program};
 use crate::log;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::planned_move::HeldAddress;
-use std::cell::RefCell;
-use std::net::IpAddr;
+use std::cell::{Cell, RefCell};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,12 +30,20 @@ pub(crate) struct HeldAddresses {
     /// What is in the table, and since when. `None`: an earlier daemon may have left anything.
     installed: Mutex<Option<(SortedSet<IpAddr>, Instant)>>,
     changed: Notify,
+    has_passed_check: Cell<bool>,
 }
 
 impl HeldAddresses {
     pub(crate) fn start(context: Rc<CallContext>) -> Rc<HeldAddresses> {
-        let (wanted, responders, installed, changed) = Default::default();
-        let held = Rc::new(HeldAddresses { context, wanted, responders, installed, changed });
+        let (wanted, responders, installed, changed, has_passed_check) = Default::default();
+        let held = Rc::new(HeldAddresses {
+            context,
+            wanted,
+            responders,
+            installed,
+            changed,
+            has_passed_check,
+        });
         tokio::task::spawn_local(held.clone().keep_current());
         held
     }
@@ -72,6 +80,21 @@ impl HeldAddresses {
                 log::text(log::Target::Daemon, tracing::Level::WARN, format_args!("{error}"));
             }
         }
+    }
+
+    /// Lets the kernel check the rules without installing them. That loads its modules, which then
+    /// stay, so one success is enough.
+    pub(crate) async fn check_rules(&self) -> Result<(), String> {
+        if self.has_passed_check.get() {
+            return Ok(());
+        }
+        // Two runs of `nft` would share their token.
+        let _turn = self.installed.lock().await;
+        let examples = [IpAddr::from(Ipv4Addr::LOCALHOST), IpAddr::from(Ipv6Addr::LOCALHOST)];
+        let rules = rules(&SortedSet::from_iter(examples));
+        helper_program::run(&self.context, "nft", &["--check", &rules]).await?;
+        self.has_passed_check.set(true);
+        Ok(())
     }
 
     /// Returns when the kernel holds the connections of exactly the wanted addresses.

@@ -5,6 +5,7 @@ use super::ReadinessChecked;
 use crate::event_sender::EventSender;
 use crate::executor::{CallContext, helper_program};
 use crate::links::parse_address;
+use crate::planned_work::held_addresses::HeldAddresses;
 use crate::setup_checks::fence_wiring::{BMC_QUERY, has_bmc};
 use crate::setup_checks::{drain_faults, fencing_faults, group_faults};
 use crm_core::data::readiness::{FileState, Findings, ReadinessFault, ReadinessOrder, Subject};
@@ -64,17 +65,20 @@ impl Machine {
         order: Box<ReadinessOrder>,
         context: Rc<CallContext>,
         bmc: Rc<BmcSettings>,
+        held: Rc<HeldAddresses>,
         to_loop: EventSender<ReadinessChecked>,
     ) {
         let bmc = match order.subject {
             Subject::Node => bmc.read(&context).await,
             _ => String::new(),
         };
+        let has_drains = order.subject == Subject::Node && !order.cluster.planned.drains.is_empty();
+        let nft_error = if has_drains { held.check_rules().await.err() } else { None };
 
         let (answer, unchecked) = (to_loop.clone(), order.clone());
         let thread = std::thread::Builder::new().name("crmd-readiness".to_owned());
         let started = crate::realtime::spawn(thread, move || {
-            let findings = Some(self.findings(&order, &bmc));
+            let findings = Some(self.findings(&order, &bmc, nft_error.as_deref()));
             answer.send(ReadinessChecked { order, findings });
         });
         if started.is_err() {
@@ -82,7 +86,7 @@ impl Machine {
         }
     }
 
-    fn findings(&self, order: &ReadinessOrder, bmc: &str) -> Findings {
+    fn findings(&self, order: &ReadinessOrder, bmc: &str, nft_error: Option<&str>) -> Findings {
         let mut findings = Findings::default();
         if order.subject == Subject::Node {
             findings.faults.extend([&self.state, &self.run].iter().filter_map(|it| unwritable(it)));
@@ -92,7 +96,7 @@ impl Machine {
             let cluster = &order.cluster;
             let groups = cluster.groups.iter().filter(|it| order.setup_of.contains(&it.id));
             findings.setup = group_faults(cluster, groups);
-            findings.setup.extend(drain_faults(cluster, &self.node));
+            findings.setup.extend(drain_faults(cluster, &self.node, nft_error));
             findings.setup.extend(fencing_faults(&self.state, cluster, &self.node, bmc));
         }
         for path in &order.files {

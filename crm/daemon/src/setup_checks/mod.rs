@@ -65,9 +65,19 @@ pub(crate) fn fencing_faults(
     found.map(|slip| SetupFault { resource: None, reason: slip.what, help: slip.help }).collect()
 }
 
-/// Why this machine could not drain the groups that it may run.
-pub(crate) fn drain_faults(cluster: &Cluster, me: &NodeId) -> Vec<SetupFault> {
-    let Some(Mismatch { what, help, .. }) = lacks_nftables(cluster) else { return Vec::new() };
+/// Why this machine could not drain the groups that it may run. `nft_error` is from a dry run of
+/// the drain's rules.
+pub(crate) fn drain_faults(
+    cluster: &Cluster,
+    me: &NodeId,
+    nft_error: Option<&str>,
+) -> Vec<SetupFault> {
+    let failing = nft_error.map(|error| {
+        let help = "check that the running kernel has its nftables modules".to_owned();
+        (format!("`drain` needs `nft`, which fails: {error}"), help)
+    });
+    let missing = lacks_nftables(cluster).map(|it| (it.what, it.help));
+    let Some((what, help)) = missing.or(failing) else { return Vec::new() };
     let drained = cluster.planned.drains.keys().filter_map(|id| cluster.group(id));
     let faults = drained.filter(|group| group.may_run_on(me)).filter_map(|group| {
         let resource = Some((group.id.clone(), group.resources.last()?.id.clone()));
