@@ -14,7 +14,8 @@ const PAUSE: Duration = Duration::from_millis(120);
 /// At first, a client that only pauses between two statements gets time to finish by itself.
 const LONG_IDLE: Duration = Duration::from_secs(1);
 const SHORT_IDLE: Duration = Duration::from_millis(100);
-/// Keeps a statement and the attribute short. The others follow in the next rounds.
+/// Keeps the attribute short, and a statement within the 128 KiB of an argument. The others follow
+/// in the next rounds.
 const CLIENTS_MAX: usize = 2000;
 
 /// One round of a drain.

@@ -290,3 +290,34 @@ fn i1_another_server_at_the_socket_is_not_taken_for_ours() {
         other.wait().expect("its end");
     });
 }
+
+#[test]
+#[ignore = "needs mariadb-server: tests/run namespaces"]
+fn a_drain_spares_the_session_of_another_host_with_the_same_port() {
+    isolated(|directory| {
+        tool("ip link set lo up");
+        let [volume, _] = databases(directory);
+        let server = instance(directory, "one", &volume, "3311", "--skip-name-resolve")
+            .with("bind_address", "0.0.0.0");
+        server.run("start").ok();
+        sql(&volume, "CREATE USER app");
+
+        fs::write("/proc/sys/net/ipv4/ip_local_port_range", "40000 40000").expect("one port");
+        let clients = ["10.9.0.1", "10.9.0.2"].map(|address| {
+            tool(&format!("ip address add {address}/32 dev lo"));
+            let mut client = Command::new("mariadb");
+            client.args(["--no-defaults", "-uapp", "-P3311", "-h", address]);
+            client.stdin(Stdio::piped()).spawn().expect("client")
+        });
+        let query = "SELECT host FROM information_schema.processlist WHERE user = 'app' ORDER BY 1";
+        wait_for("both logins", || sql(&volume, query) == "10.9.0.1:40000\n10.9.0.2:40000");
+
+        let server = server.with("client_addresses", "10.9.0.1");
+        server.run("drain").ok();
+        wait_for("only the other session", || sql(&volume, query) == "10.9.0.2:40000");
+        server.run("stop").ok();
+        for mut client in clients {
+            client.wait().expect("it ends with its input");
+        }
+    });
+}

@@ -201,11 +201,14 @@ fn open_sessions(round: &Round) -> String {
     format!("SELECT SUBSTRING_INDEX(host, ':', -1) {sessions} AND command <> 'Killed'")
 }
 
-/// Goes by the ports, because the server may show a host's name instead of its address.
+/// Goes by the port alone unless the server shows an IPv4 address. It may show a host's name.
 fn sessions_of(clients: &[SocketAddr]) -> String {
     let ports = String::from_iter(clients.iter().map(|client| format!(",'{}'", client.port())));
+    let ipv4 = clients.iter().filter(|client| client.is_ipv4());
+    let hosts = String::from_iter(ipv4.map(|client| format!(",'{client}'")));
     format!(
-        "FROM information_schema.processlist WHERE SUBSTRING_INDEX(host, ':', -1) IN ('0'{ports})"
+        "FROM information_schema.processlist WHERE SUBSTRING_INDEX(host, ':', -1) IN ('0'{ports}) \
+         AND (host IN ('0'{hosts}) OR NOT IS_IPV4(SUBSTRING_INDEX(host, ':', 1)))"
     )
 }
 
