@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(500);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) struct Nodes<'a> {
     state: &'a Path,
@@ -133,6 +134,7 @@ fn begin_copy(name: &str) -> Result<(), String> {
 
 fn wait_for_copy(name: &str) -> Result<(), String> {
     let mut shown = Instant::now();
+    let mut stall = StallWatch { left: None, since: shown };
     loop {
         let resource = connected(name)?;
         if disks(&resource).all(|disk| *disk == Disk::UpToDate) {
@@ -143,11 +145,33 @@ fn wait_for_copy(name: &str) -> Result<(), String> {
             if !has_source || disks(&resource).any(|disk| *disk == Disk::Diskless) {
                 return Err("DRBD cannot copy; `crm drbd status` and `dmesg` show why".to_owned());
             }
-            let left = resource.out_of_sync_kib().unwrap_or_default();
-            say(format!("      {} left", bytes(left * 1024)));
+            let left = resource.out_of_sync_kib();
+            if stall.has_stalled(left, Instant::now()) {
+                return Err(format!(
+                    "DRBD has copied nothing for {} minutes; `crm drbd status` may show why",
+                    STALL_TIMEOUT.as_secs() / 60
+                ));
+            }
+            say(format!("      {} left", bytes(left.unwrap_or_default() * 1024)));
             shown = Instant::now();
         }
         std::thread::sleep(POLL);
+    }
+}
+
+/// The amount that is left to copy, and when it last changed.
+struct StallWatch {
+    left: Option<u64>,
+    since: Instant,
+}
+
+impl StallWatch {
+    /// An unknown amount shows no stall.
+    fn has_stalled(&mut self, left: Option<u64>, now: Instant) -> bool {
+        if left.is_none() || left != self.left {
+            *self = StallWatch { left, since: now };
+        }
+        now.duration_since(self.since) >= STALL_TIMEOUT
     }
 }
 
@@ -167,4 +191,20 @@ fn connected(name: &str) -> Result<Resource, String> {
 
 fn disks(resource: &Resource) -> impl Iterator<Item = &Disk> {
     resource.volumes.values().map(|it| &it.disk).chain(resource.peer_copies().map(|it| &it.disk))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_copy_without_any_progress_has_stalled() {
+        let mut now = Instant::now();
+        let mut watch = StallWatch { left: None, since: now };
+        let stalled = [None, None, Some(9), Some(8), Some(8)].map(|left| {
+            now += STALL_TIMEOUT;
+            watch.has_stalled(left, now)
+        });
+        assert_eq!(stalled, [false, false, false, false, true]);
+    }
 }
