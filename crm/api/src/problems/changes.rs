@@ -137,7 +137,11 @@ pub(super) fn is_caused_by_reboot(problem: &ClusterProblem, status: &Status) -> 
         | ProblemKind::Warning(Warning::LinkDown { node, .. }) => node == away,
         ProblemKind::ServiceUnhealthy { nodes, .. }
         | ProblemKind::NodeCheckUnknown { nodes, .. } => nodes.iter().all(|node| node == away),
-        ProblemKind::NoOtherNode(_) | ProblemKind::NoStandby { .. } => true,
+        ProblemKind::NoOtherNode(_) => true,
+        ProblemKind::NoStandby { service } => {
+            let services = status.services.iter().filter(|it| it.id == *service);
+            services.filter_map(|it| it.managed.as_ref()).any(|it| it.nodes.contains(away))
+        }
         // The absence of another node does not degrade an address, a server or the owner's disk.
         ProblemKind::GroupDegraded { group, node, resource, .. } => {
             let groups = status.groups.iter().filter(|it| it.id == *group);

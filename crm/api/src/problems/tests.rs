@@ -584,6 +584,33 @@ fn a_reboot_pages_only_if_it_has_failed_or_the_node_has_not_left_in_order() {
 }
 
 #[test]
+fn a_reboot_excuses_a_missing_standby_only_if_the_service_uses_that_node() {
+    for (away, pages) in [("beta", false), ("gamma", true)] {
+        let primary = CopyReport { server: Server::Primary, ..CopyReport::default() };
+        let managed = ManagedStatus {
+            nodes: vec!["alpha".into(), "beta".into()],
+            ledger: Some(Ledger::new("alpha".into(), "1")),
+            copies: [("alpha".into(), primary)].into(),
+            ..ManagedStatus::default()
+        };
+        let mut status = status(vec![running("pg", "alpha", able("beta"))]);
+        status.services.push(ServiceStatus {
+            id: "pg".into(),
+            roles: [].into(),
+            reason: String::new(),
+            answers: [].into(),
+            managed: Some(managed),
+        });
+        let (remaining, step) = (vec![away.into()], RebootStep::Rebooting);
+        status.reboot = Some(Box::new(RebootRun { remaining, step, ..RebootRun::default() }));
+
+        let found = found(&status);
+        let missing = found.iter().find(|it| matches!(it.kind, ProblemKind::NoStandby { .. }));
+        assert_eq!(missing.map(|it| it.urgency() != Gravity::Note), Some(pages));
+    }
+}
+
+#[test]
 fn a_reboot_does_not_excuse_a_lost_disk_of_the_serving_node() {
     for has_lost_disk in [false, true] {
         let mut group = running("web", "alpha", unable(Obstacle::Standby));
