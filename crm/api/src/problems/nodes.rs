@@ -315,7 +315,8 @@ fn off(
         || matches!(history.last_report, Some(LastReport::StopFailed { .. }));
     let report = history.last_words();
     let logs = "read `journalctl -b -1` there to learn what happened";
-    let (why, then) = if let Some(order) = ran("confirm-dead", Duration::ZERO) {
+    let confirmation = ran("confirm-dead", Duration::ZERO);
+    let (why, then) = if let Some(order) = &confirmation {
         (format!("it fell silent, and {order}"), logs)
     } else if let Some(order) = fence {
         (order, "")
@@ -348,7 +349,10 @@ fn off(
         false => "switch it on (the cluster does not)",
     };
     let then = if then.is_empty() { String::new() } else { format!(", and {then}") };
-    let rejoins = format!("{} rejoins by itself when `crmd` starts", node.id);
+    let rejoins = match confirmation {
+        Some(_) => format!("`crm status` on {} then shows whether it needs a manual join", node.id),
+        None => format!("{} rejoins by itself when `crmd` starts", node.id),
+    };
     found.why(why).next(format!("{start}{then}; {rejoins}{}", then_online(node)))
 }
 

@@ -634,6 +634,25 @@ fn a_reboot_does_not_excuse_a_lost_disk_of_the_serving_node() {
 }
 
 #[test]
+fn a_node_that_was_confirmed_dead_is_not_promised_to_rejoin_by_itself() {
+    let mut status = status(Vec::new());
+    status.nodes[1] = node("beta", NodeState::Dead);
+    let (down_since, now) = (&DownSince::new(), Duration::from_secs(1000));
+
+    for (order, advice) in
+        [("fence beta", "rejoins by itself"), ("confirm-dead beta", "manual join")]
+    {
+        let mut background = Annotations::default();
+        let by = "root".to_owned();
+        background.orders.insert(order.to_owned(), crate::annotations::Order { by, at: now });
+        let background = &background;
+        let seen = ProblemInput { status: &status, devices: &[], down_since, background, now };
+        let found = problems(seen);
+        assert!(found.iter().any(|it| it.next.contains(advice)), "{found:#?}");
+    }
+}
+
+#[test]
 fn a_device_is_unusable_since_its_first_failure_and_not_since_its_last_success() {
     use crm_core::data::status::event::EventData;
     let status = Status { node: Some("alpha".into()), ..status(Vec::new()) };
