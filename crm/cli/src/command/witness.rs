@@ -46,9 +46,10 @@ fn status(options: &WitnessOptions, json: bool, output: &mut Output) -> Result<E
             "is it running? `systemctl status crm-witness`; on a cluster node, use `crm status`";
         Failure::new(error.exit(), format!("no witness answers at {}", socket.display()), hint)
     })?;
-    let Reply::Witness(report) = client.request(Request::Witness)? else {
+    let Reply::Witness(mut report) = client.request(Request::Witness)? else {
         return Err(Failure::failed("the witness sent an unexpected reply"));
     };
+    render::witness::add_divergences(&mut report);
     if json {
         output.json(&report)?;
     } else {
@@ -60,7 +61,7 @@ fn status(options: &WitnessOptions, json: bool, output: &mut Output) -> Result<E
 /// Whether it votes in every cluster, and each has a quorum.
 fn healthy(report: &WitnessReport) -> bool {
     let votes = report.clusters.iter().all(|cluster| {
-        render::witness::problem(cluster).is_none()
+        cluster.problem.is_none()
             && cluster.status.as_ref().is_some_and(|status| {
                 status.quorum && status.witness.as_ref().is_some_and(|witness| witness.voter)
             })

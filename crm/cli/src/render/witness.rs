@@ -30,7 +30,7 @@ pub(crate) fn draw(report: &WitnessReport, output: &Output) -> String {
         _ => cell.to_owned(),
     });
     for cluster in &report.clusters {
-        if let Some(problem) = problem(cluster) {
+        if let Some(problem) = &cluster.problem {
             let line = format!("cluster {}: {problem}\n", cluster.cluster);
             text.push_str(&format!("{} {line}", output.tone(Tone::Bad, "error:")));
         }
@@ -54,17 +54,17 @@ pub(crate) fn draw(report: &WitnessReport, output: &Output) -> String {
     text
 }
 
-/// The fault that the operator must fix on the witness's machine.
-pub(crate) fn problem(cluster: &WitnessCluster) -> Option<String> {
-    let divergence = has_diverged(cluster).then(|| {
-        format!(
+/// Makes a divergence the `problem` of its cluster, because the operator must fix it on the
+/// witness's machine.
+pub(crate) fn add_divergences(report: &mut WitnessReport) {
+    for cluster in report.clusters.iter_mut().filter(|cluster| has_diverged(cluster)) {
+        cluster.problem.get_or_insert(format!(
             "the nodes have continued without changes that this witness has seen, so they do not \
              count its vote. Once they have all joined one side, stop crm-witness, delete {}, and \
              start it again",
             cluster.state_file
-        )
-    });
-    cluster.problem.clone().or(divergence)
+        ));
+    }
 }
 
 fn has_diverged(cluster: &WitnessCluster) -> bool {
@@ -110,7 +110,8 @@ mod tests {
             status: Some(Box::new(Status { witness, warning_details, ..Status::default() })),
             ..WitnessCluster::default()
         };
-        let report = WitnessReport { clusters: vec![cluster], ..WitnessReport::default() };
+        let mut report = WitnessReport { clusters: vec![cluster], ..WitnessReport::default() };
+        add_divergences(&mut report);
         draw(&report, &Output::plain())
     }
 
