@@ -35,6 +35,7 @@ jobs:
           - long
           - machines-long
           - storage
+          - ansible
           - debian-13
           - aarch64
           - release
