@@ -115,6 +115,8 @@ reinstall_in_pair() {
     install "$1"
     [ "$3" != postgresql-pair.yml ] || create_database "$1"
     soon status_is "$2" '.quorum | not'
+    play 2 "$3"
+    says "crm confirm-dead $1"
     on "$2" "crm confirm-dead $1 --yes"
     play 0 "$3"
     all_online "$2" 2

@@ -22,12 +22,13 @@ def survey(hosts: Sequence[str], hostvars: Facts) -> dict[str, Any]:
     members.sort(key=lambda host: (not nodes[host]["has_quorum"], not nodes[host]["is_running"]))
 
     leader = next(iter(members + [host for host, facts in nodes.items() if is_voter(facts)]), None)
+    obstacle = obstacle_to_joining(nodes) if members else obstacle_to_founding(found)
     return {
         "leader": leader,
         "exists": bool(members),
         "hosts": {facts["node"]: host for host, facts in nodes.items()},
         "started": [it["node"] for it in nodes.values() if not (it["has_state"] and it["is_running"])],
-        "refusal": conflict(found, nodes) or ("" if members else obstacle_to_founding(found)),
+        "refusal": conflict(found, nodes) or obstacle,
     }
 
 
@@ -71,6 +72,18 @@ def obstacle_to_founding(found: Mapping[str, Facts]) -> str:
     return (
         f"no host of this run is in a cluster, and none has the host name of {', '.join(missing)}, "
         "where one may exist; run the play when all nodes are reachable, without --limit or serial"
+    )
+
+
+def obstacle_to_joining(nodes: Mapping[str, Facts]) -> str:
+    """Only an operator knows that the machine which had this name before is gone."""
+    members = {host: facts for host, facts in nodes.items() if facts["has_state"]}
+    newcomers = [facts["node"] for facts in nodes.values() if not facts["has_state"]]
+    if not newcomers or any(it["has_quorum"] or not it["is_running"] for it in members.values()):
+        return ""
+    return (
+        f"the cluster has no quorum, so {newcomers[0]} cannot join; if its earlier machine is gone for good, "
+        f"run `crm confirm-dead {newcomers[0]}` on {next(iter(members))}, and repeat the play"
     )
 
 

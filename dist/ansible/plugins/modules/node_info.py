@@ -75,7 +75,6 @@ def main() -> None:
         is_installed=True,
         is_running=bool(status),
         has_quorum=status.get("quorum", False),
-        states={node["id"]: node["state"] for node in status.get("nodes", [])},
         has_wanted_keys=has_keys(module.params["authkeys"]),
         has_witness_keys=os.path.exists("/etc/crm/witness.authkeys"),
         **setup,
