@@ -122,7 +122,7 @@ power_off() {
 on() { ./enter "$@" </dev/null; }
 
 # status_is NODE JQ_CONDITION
-status_is() { on "$1" 'crm status --json' | jq -e -n "input | $2" >/dev/null; }
+status_is() { on "$1" 'crm status --json || test $? = 5' | jq -e -n "input | $2" >/dev/null; }
 
 # ---------------------------------------------------------------- Ansible
 # inventory LINE...

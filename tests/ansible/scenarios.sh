@@ -31,7 +31,7 @@ scenario_three_nodes() {
     play 0 site.yml --check
     on alpha '! command -v crm'
     play 2 site.yml --limit alpha
-    says 'none has the host name of beta'
+    says 'but beta may be'
     on alpha 'test ! -e /var/lib/crm/state'
     play 0 site.yml
     all_online beta 2
@@ -40,6 +40,10 @@ scenario_three_nodes() {
     inventory alpha beta gamma
     write_manual_play
     write_cluster alpha beta gamma <<<"$group"
+    on gamma 'hostname debian'
+    play 2 site.yml
+    says 'cluster.yaml has no node with the host name of gamma'
+    on gamma 'hostname gamma.example.org'
     play 0 site.yml
     all_online beta 3
 
@@ -91,7 +95,7 @@ scenario_proxy() {
 
     upgrade_package
     reinstall_in_pair alpha beta proxy-pair.yml
-    has_no_problem alpha
+    serves 192.0.2.100
 }
 
 upgrade_package() {
@@ -108,6 +112,8 @@ upgrade_package() {
     serves 192.0.2.100 | grep alpha
     play 0 crm.cluster.upgrade -e crm_hosts=shop
     changes_nothing
+    play 0 crm.cluster.upgrade -e crm_hosts=shop -e "crm_package=crm=$(dpkg-deb --field "$package" Version)"
+    on beta '! dpkg-query --show crm | grep -F +1'
 }
 
 # reinstall_in_pair NAME SURVIVOR PLAYBOOK   without fencing, only an operator can say that the old machine is gone
@@ -117,7 +123,7 @@ reinstall_in_pair() {
     soon status_is "$2" '.quorum | not'
     play 2 "$3"
     says "crm confirm-dead $1"
-    on "$2" "crm confirm-dead $1 --yes"
+    on "$2" "crm confirm-dead $1 --i-am-certain $1"
     play 0 "$3"
     all_online "$2" 2
 }

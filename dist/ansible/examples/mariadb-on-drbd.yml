@@ -11,6 +11,7 @@
     - name: Install the servers
       ansible.builtin.apt:
         name: [drbd-utils, mariadb-server]
+        cache_valid_time: 3600
 
     - name: Leave the start of MariaDB to the cluster
       ansible.builtin.systemd:

@@ -18,6 +18,7 @@
     - name: Install PostgreSQL
       ansible.builtin.apt:
         name: postgresql-{{ postgresql_version }}
+        cache_valid_time: 3600
 
     - name: Prepare the server for replication
       ansible.builtin.lineinfile:

@@ -14,6 +14,7 @@
         - name: Install HAProxy
           ansible.builtin.apt:
             name: haproxy
+            cache_valid_time: 3600
 
         # Do not stop it: once the cluster exists, this unit serves the clients.
         - name: Leave the start of HAProxy to the cluster

@@ -28,7 +28,13 @@
       ansible.builtin.package:
         name: "{{ crm_wanted }}"
         state: "{{ 'latest' if crm_wanted == 'crm' else 'present' }}"
+        allow_downgrade: "{{ crm_wanted != 'crm' }}"
         update_cache: true
+      # Automatic updates hold the package manager's lock, above all after a first boot.
+      register: crm_installation
+      until: crm_installation is succeeded
+      retries: 12
+      delay: 10
 
     - name: Check the result
       when: crm_is_node | bool

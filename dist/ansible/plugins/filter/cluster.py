@@ -45,6 +45,10 @@ def conflict(found: Mapping[str, Facts], nodes: Mapping[str, Facts]) -> str:
     if len(names) > 1:
         return f"the hosts belong to the clusters {', '.join(names)}; give each its own play"
 
+    for host, facts in found.items():
+        if facts["cluster"] and not facts["node"] and not facts["has_state"]:
+            return f"cluster.yaml has no node with the host name of {host}; compare it with `uname -n` there"
+
     hosts: dict[str, str] = {}
     for host, facts in nodes.items():
         if hosts.setdefault(facts["node"], host) != host:
@@ -70,8 +74,8 @@ def obstacle_to_founding(found: Mapping[str, Facts]) -> str:
     if not missing:
         return ""
     return (
-        f"no host of this run is in a cluster, and none has the host name of {', '.join(missing)}, "
-        "where one may exist; run the play when all nodes are reachable, without --limit or serial"
+        f"no host of this run is in a cluster, but {', '.join(missing)} may be; "
+        "run the play when all nodes are reachable, without --limit or serial"
     )
 
 

@@ -41,7 +41,8 @@ def has_other_database(crm: Crm, name: str, node: str) -> bool:
     def has_reported(status: dict[str, Any]) -> bool:
         return own_copy(status).get("data", "unknown") != "unknown"
 
-    status = crm.wait_until(f"{node} reports its copy of {name}", has_reported)
+    is_new = crm.module.params["is_new"]
+    status = crm.wait_until(f"{node} reports its copy of {name}", lambda it: not is_new or has_reported(it))
     own, shared = own_copy(status).get("system"), managed_services(status)[name]["ledger"]["system"]
     return bool(own and shared) and own != shared
 
@@ -57,9 +58,11 @@ def needed_command(crm: Crm, name: str, service: dict[str, Any], node: str) -> l
 
     # The node that has just run `init` has dealt with the other copies.
     has_history = service["ledger"]["opened"] and node not in service["ledger"]["renew"]
-    if module.params["is_new"] and has_history and has_other_database(crm, name, node):
-        return ["rejoin", name, node]
-    return None
+    if not (has_history and has_other_database(crm, name, node)):
+        return None
+    if not module.params["is_new"]:
+        module.fail_json(msg=f"{node} has another database; `crm service rejoin {name} {node}` sets it aside")
+    return ["rejoin", name, node]
 
 
 def main() -> None:

@@ -15,5 +15,5 @@
 
 - name: Say that this host is left alone
   ansible.builtin.debug:
-    msg: cluster.yaml has no node with this machine's host name, and crm_witness is not set
+    msg: This machine is no longer a node in cluster.yaml. Stop its crmd, and remove it from the inventory.
   when: crm_node.is_installed and not crm_is_node | bool and not crm_witness | bool

@@ -56,6 +56,11 @@
       ansible.builtin.package:
         name: "{{ crm_package }}"
         update_cache: true
+      # Automatic updates hold the package manager's lock, above all after a first boot.
+      register: crm_installation
+      until: crm_installation is succeeded
+      retries: 12
+      delay: 10
 
     - name: Look at the machine again
       ansible.builtin.include_tasks: look.yml
