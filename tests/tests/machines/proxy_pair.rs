@@ -20,7 +20,7 @@ const ADDRESSES: [(&str, &str); 6] = [
 ];
 
 #[test]
-#[ignore = "long: four minutes; tests/run machines-long"]
+#[ignore = "long: five to ten minutes; tests/run machines-long"]
 fn the_address_leaves_a_hung_proxy_and_a_dead_machine_and_returns() {
     let mut lab = Laboratory::new().unwrap();
     let package = Package::built(&lab).unwrap();
