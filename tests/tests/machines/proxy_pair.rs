@@ -44,6 +44,7 @@ fn the_address_leaves_a_hung_proxy_and_a_dead_machine_and_returns() {
     alpha.power_cut().unwrap();
     await_page(&mut client, "beta", "a power cut");
     alpha.power_on().unwrap();
+    alpha.wait_running().unwrap();
     await_page(&mut client, "alpha", "the boot");
     println!("{}", beta.until("crm status --check", LONG).unwrap());
     assert_eq!(beta.ok("ip -o address show to 10.9.0.100").unwrap(), "");
