@@ -31,6 +31,9 @@ install -D -m 644 -t %{buildroot}/usr/share/licenses/crm %{crm_source}/LICENSE-A
 
 %post
 systemd-sysusers crm.conf
+if selinuxenabled 2>/dev/null && ! semodule -i /usr/share/selinux/packages/crm.cil; then
+    echo "crm: the SELinux module is not loaded, so DRBD's handlers may be blocked" >&2
+fi
 if [ "$1" = 1 ]; then
     # Not started: a new node first needs `crm init` or `crm join`.
     systemctl --quiet enable crmd.service crm-alerts.service || :
@@ -55,6 +58,9 @@ if [ "$1" = 0 ]; then
 fi
 
 %postun
+if [ "$1" = 0 ] && selinuxenabled 2>/dev/null; then
+    semodule -r crm || :
+fi
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload || :
 fi
@@ -73,6 +79,7 @@ fi
 /usr/lib/sysusers.d/crm.conf
 /usr/share/crm
 /usr/share/man/man*/*
+/usr/share/selinux/packages/crm.cil
 /usr/share/bash-completion/completions/crm
 /usr/share/fish/vendor_completions.d/crm.fish
 /usr/share/zsh/site-functions/_crm
