@@ -8,6 +8,7 @@ use crm_agents::{MetaData, builtin_names, meta_data};
 use crm_collections::SortedMap;
 use crm_config::{AgentCatalog, FenceAgent, FenceParameter, Lookup, Objection, Sbd, SbdTimes};
 use crm_core::model::{AgentClass, AgentRef, Cluster};
+use crm_linux::distribution::Piece;
 use crm_linux::{child, deadline::Deadline};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -71,7 +72,7 @@ impl AgentCatalog for Installed {
 
     fn fence_agent(&self, name: &str) -> FenceAgent {
         if fence_program(name).is_none() {
-            return FenceAgent::Absent;
+            return FenceAgent::Absent { remedy: Piece::FenceAgent(name).remedy() };
         }
         let Some(description) = describe_fence(name) else { return FenceAgent::Untold };
         let parameter = |parameter: Parameter| FenceParameter {

@@ -41,7 +41,10 @@ pub enum FenceAgent {
     #[default]
     Untold,
     /// The agent is not installed on this machine.
-    Absent,
+    Absent {
+        /// How to get it.
+        remedy: String,
+    },
     /// From its meta-data.
     Told {
         parameters: Vec<FenceParameter>,

@@ -142,14 +142,10 @@ impl ReportSource {
 
 fn versions() -> String {
     let read = |path| std::fs::read_to_string(path).ok().map(|text| text.trim().to_owned());
-    let system = read("/etc/os-release").and_then(|text| {
-        let name = text.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="))?;
-        Some(name.trim_matches('"').to_owned())
-    });
     let all = [
         ("crm", Some(env!("CARGO_PKG_VERSION").to_owned())),
         ("protocol", Some(crm_core::data::packet::MINOR_HIGHEST.to_string())),
-        ("system", system),
+        ("system", crm_linux::distribution::pretty_name()),
         ("kernel", read("/proc/sys/kernel/osrelease")),
         ("architecture", Some(std::env::consts::ARCH.to_owned())),
         ("drbd", read("/sys/module/drbd/version")),

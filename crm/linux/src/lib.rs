@@ -8,6 +8,7 @@
 pub mod cgroup;
 pub mod child;
 pub mod deadline;
+pub mod distribution;
 pub mod error_line;
 pub mod interactive_child;
 pub mod interfaces;

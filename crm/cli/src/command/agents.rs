@@ -64,7 +64,7 @@ fn fence_info(name: &str, json: bool, output: &mut Output) -> Result<Exit, Failu
             format!(
                 "there is no fence agent {name} on this machine, or it does not describe itself"
             ),
-            "Debian has them in the package fence-agents",
+            crm_linux::distribution::Piece::FenceAgent(name).remedy(),
         ));
     };
     let traits = FenceTraits::of_agent(name);

@@ -10,12 +10,16 @@
 
 use super::cluster::{ClusterView, HandlerError, commit, connect, retry};
 use super::{Call, log};
+use crm_agents::confinement::selinux::DAEMON_FORBIDDEN;
 use crm_collections::SortedSet;
 use crm_core::data::command::Command;
 use crm_core::types::id::{GroupId, NodeId};
 use crm_drbd::state::{Connection, Disk, DrbdState, Peer, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource};
+use nix::errno::Errno;
+use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, socket};
 use std::ffi::OsString;
+use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
 use std::process::Stdio;
 use std::time::Duration;
@@ -57,12 +61,21 @@ pub(super) fn run(call: &Call, args: &[OsString]) -> u8 {
         };
     }
     match detach() {
+        // DRBD only logs this code. The check of SELinux reads it there.
+        _ if is_daemon_forbidden(call) => DAEMON_FORBIDDEN,
         Ok(()) => 0,
         Err(error) => {
             log(NAME, &format!("{}: cannot start a process: {error}", call.resource));
             1
         }
     }
+}
+
+/// Does not wait for the daemon, because DRBD waits for this process.
+fn is_daemon_forbidden(call: &Call) -> bool {
+    let connected = socket(AddressFamily::Unix, SockType::Stream, SockFlag::SOCK_NONBLOCK, None)
+        .and_then(|own| nix::sys::socket::connect(own.as_raw_fd(), &UnixAddr::new(&call.socket)?));
+    connected == Err(Errno::EACCES)
 }
 
 fn detach() -> std::io::Result<()> {

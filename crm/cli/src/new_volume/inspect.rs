@@ -6,8 +6,9 @@ use crate::machine::networks::{OwnAddress, default_interface, own_addresses};
 use crate::machine::{entries, host_name, text_of, tool_output};
 use crate::setup_checks::drbd_host::{configuration, own_volumes};
 use crm_agents::agents::drbd::{main_file, this_machine};
-use crm_agents::confinement::selinux_denial;
+use crm_agents::confinement::selinux::HandlerFault;
 use crm_drbd::conf::{Configuration, Era};
+use crm_linux::distribution::Piece;
 use crm_linux::mountinfo::Table;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -85,7 +86,7 @@ pub(super) fn inspect(state: &Path, wish: &Wish) -> Result<Inspection, String> {
         drbd.and_then(|drbd| found.check_files(&wish.name, &drbd)),
     ];
     found.refusals.extend(checks.into_iter().filter_map(Result::err));
-    found.warnings.extend(selinux_denial().map(str::to_owned));
+    found.warnings.extend(HandlerFault::find().map(|fault| fault.to_string()));
     found.note_used_numbers(&known);
     Ok(found)
 }
@@ -154,12 +155,14 @@ impl Inspection {
     }
 
     fn check_module(&mut self) -> Result<(), String> {
-        crm_linux::child::find_tool("drbdadm").ok_or("drbdadm is missing; install drbd-utils")?;
+        crm_linux::child::find_tool("drbdadm")
+            .ok_or_else(|| format!("drbdadm is missing; {}", Piece::DrbdTools.remedy()))?;
         if this_machine().loaded.is_none() {
             tool_output("modprobe", &["drbd"]).map_err(|error| {
                 format!(
-                    "DRBD's module cannot be loaded ({error}); a cloud's kernel may lack it, and \
-                     Secure Boot refuses an unsigned one"
+                    "DRBD's module cannot be loaded ({error}); {}. Secure Boot refuses an \
+                     unsigned module",
+                    Piece::DrbdModule.remedy()
                 )
             })?;
         }

@@ -45,16 +45,15 @@ impl Rulebook<'_> {
                 match agent {
                     FenceAgent::Untold => {}
                     // The daemon runs `sbd` itself.
-                    FenceAgent::Absent if crate::sbd::Sbd::of(device, "").is_some() => {}
+                    FenceAgent::Absent { .. } if crate::sbd::Sbd::of(device, "").is_some() => {}
                     // Once for all nodes.
-                    FenceAgent::Absent if !new => {}
-                    FenceAgent::Absent => {
+                    FenceAgent::Absent { .. } if !new => {}
+                    FenceAgent::Absent { remedy } => {
                         self.device_warning(
                             &path,
                             format!("`{}` is not installed on this machine", device.agent),
                             "not found here",
-                            "a node without the agent cannot use this device; on Debian, install `fence-agents`"
-                                .to_owned(),
+                            format!("a node without the agent cannot use this device; {remedy}"),
                         );
                     }
                     FenceAgent::Told { actions, .. } if has_no_reboot(actions) => {

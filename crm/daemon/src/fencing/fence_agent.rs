@@ -235,7 +235,8 @@ fn find(directories: &[PathBuf], agent: &str) -> Result<PathBuf, String> {
     }
     directories.iter().map(|dir| dir.join(agent)).find(|file| file.exists()).ok_or_else(|| {
         let paths: Vec<String> = directories.iter().map(|dir| dir.display().to_string()).collect();
-        format!("{agent} is not in {}; install the package that has it", paths.join(", "))
+        let remedy = crm_linux::distribution::Piece::FenceAgent(agent).remedy();
+        format!("{agent} is not in {}; {remedy}", paths.join(", "))
     })
 }
 

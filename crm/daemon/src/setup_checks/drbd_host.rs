@@ -2,15 +2,17 @@
 
 use super::Slip;
 use crate::machine::disks::Disk;
-use crate::machine::host_name;
 use crate::machine::networks::{OwnAddress, listed, own_addresses};
+use crate::machine::{host_name, text_of, tool_output};
 use crm_agents::agents::drbd::{Files, main_file, missing_host, this_machine};
-use crm_agents::confinement::selinux_denial;
+use crm_agents::confinement::selinux::HandlerFault;
 use crm_config::Mismatch;
 use crm_core::model::{AgentClass, Cluster, Resource};
 use crm_core::types::id::NodeId;
 use crm_drbd::conf::early_takeover::missing_in_file;
 use crm_drbd::conf::{self, Configuration, Era, Finding, Harm, Host, Severity, Volume};
+use crm_linux::child::find_tool;
+use crm_linux::distribution::Piece;
 use std::path::Path;
 
 /// The DRBD resource that this cluster resource promotes, if any.
@@ -50,9 +52,9 @@ pub fn check(all: &Configuration, must_be_here: impl Fn(&String) -> bool) -> Vec
             },
             _ => continue,
         };
-        let denial =
-            resource.settings.find("handlers", "fence-peer").and_then(|_| selinux_denial());
-        slips.extend(denial.map(|it| ("the handler cannot work".to_owned(), it.to_owned())));
+        let handler = resource.settings.find("handlers", "fence-peer");
+        let fault = handler.and_then(|_| HandlerFault::find());
+        slips.extend(fault.map(|it| (it.cause().to_owned(), it.remedy().to_owned())));
 
         findings.extend(slips.into_iter().map(|(what, hint)| Finding {
             severity: Severity::Warning,
@@ -85,6 +87,32 @@ pub(super) fn of_promoted(all: &Configuration, resource: &Resource) -> Option<Sl
     let address = missing_address(host, &own).filter(|_| has_network);
     let (what, help) = address.or_else(|| of_host(all, host).into_iter().next())?;
     Some((format!("{}: {what}", host.place), help))
+}
+
+/// The part of DRBD that this node lacks, if it may run a group that needs DRBD.
+pub(super) fn missing_piece(cluster: &Cluster, me: &NodeId) -> Option<Mismatch> {
+    let mut groups = cluster.groups.iter().filter(|group| group.may_run_on(me));
+    let path = groups.find_map(|group| {
+        let index = group.resources.iter().position(|it| promoted_by(it).is_some())?;
+        Some(format!("groups/{}/resources/{index}", group.id))
+    })?;
+
+    let (what, piece) = if find_tool("drbdadm").is_none() {
+        ("DRBD's tools are not installed on this machine", Piece::DrbdTools)
+    } else if lacks_module() {
+        ("this machine's kernel has no module for DRBD", Piece::DrbdModule)
+    } else {
+        return None;
+    };
+    Some(Mismatch { path, what: what.to_owned(), help: piece.remedy() })
+}
+
+/// False in a container, which cannot see the modules of its kernel.
+fn lacks_module() -> bool {
+    let modules = Path::new("/lib/modules").join(text_of("/proc/sys/kernel/osrelease"));
+    this_machine().loaded.is_none()
+        && modules.exists()
+        && tool_output("modprobe", &["--dry-run", "drbd"]).is_err()
 }
 
 /// R46: why this node's DRBD cannot be the fence of the groups with `early_takeover`.

@@ -20,6 +20,7 @@ pub fn mismatches(state: &Path, cluster: &Cluster, me: Option<&NodeId>) -> Vec<M
     let mut all = volumes::check(cluster, &drbd);
     all.extend(addresses::check(cluster, me, &own_addresses()));
     if let Some(me) = me {
+        all.extend(drbd_host::missing_piece(cluster, me));
         all.extend(volumes::confined(cluster));
         all.extend(lacks_nftables(cluster));
         all.extend(fence_wiring::check(state, cluster, me, &fence_wiring::bmc_settings()));

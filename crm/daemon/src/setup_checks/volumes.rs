@@ -3,7 +3,7 @@
 use super::drbd_host::{own_volumes, promoted_by};
 use super::{Slip, at};
 use crate::machine::disks::Disk;
-use crm_agents::confinement::apparmor_denial;
+use crm_agents::confinement::apparmor::Profile;
 use crm_agents::contract::absent_parts::destination;
 use crm_agents::metadata::ClaimKind;
 use crm_config::Mismatch;
@@ -27,13 +27,14 @@ pub(super) fn of_resource(
     layer.device(drbd).or_else(|| layer.before_its_mount()).or_else(|| layer.data_directory())
 }
 
-/// The databases that AppArmor keeps out of their directories on this machine.
+/// The databases that AppArmor keeps from their files on this machine.
 pub(super) fn confined(cluster: &Cluster) -> Vec<Mismatch> {
     each_resource(cluster, |_, _, Resource { agent, params, .. }| {
         let directory = params.get("datadir").filter(|_| agent.name == "mysql")?;
         let named = params.get("program").into_iter().map(String::as_str);
         let program = named.chain(["mariadbd", "mysqld"]).find_map(find_tool)?;
-        let denial = apparmor_denial(&program, Path::new(directory))?;
+        let option_file = params.get("config").map(Path::new);
+        let denial = Profile::of(&program)?.denial(Path::new(directory), option_file)?;
         Some((format!("{} could not start on this machine", program.display()), denial))
     })
 }

@@ -6,7 +6,7 @@ use crm_drbd::health::{Condition, Effect};
 
 use super::config_files;
 use super::tools::{ToolError, Tools};
-use crate::confinement::selinux_denial;
+use crate::confinement::selinux::HandlerFault;
 
 /// Returns the resource's configuration, if this node has any, and the faults found in it.
 pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<Condition>) {
@@ -29,9 +29,11 @@ pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<C
         serious.push(Effect::Unfit.because(format!("{}: {what}; {help}", resource.place)));
     }
 
-    if resource.settings.find("handlers", "fence-peer").is_some() {
-        serious.extend(selinux_denial().map(|denial| Effect::Risk.because(denial.to_owned())));
-    }
+    let handler = resource.settings.find("handlers", "fence-peer");
+    serious.extend(handler.and_then(|_| HandlerFault::find()).map(|fault| match fault {
+        HandlerFault::Blocked { .. } => Effect::Risk.because(fault.to_string()),
+        HandlerFault::Unproved => Effect::Note.because(fault.to_string()),
+    }));
 
     // Settings that may be intended share one line.
     let note = minor.first().map(|first| match minor.len() {

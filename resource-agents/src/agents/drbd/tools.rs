@@ -9,6 +9,7 @@ use crm_drbd::refusal::{Kind, Refusal};
 use crm_drbd::state::Role;
 use crm_drbd::tracker::Tracker;
 use crm_drbd::{DrbdState, Resource};
+use crm_linux::distribution::Piece;
 
 use super::drbdsetup::{self, Direct};
 use crate::contract::deadline::Deadline;
@@ -229,6 +230,10 @@ impl ToolError {
     pub(super) fn into_failure(self, what: &str) -> Failure {
         match self {
             ToolError::Failed(failure) => failure,
+            ToolError::Refused(refusal) if refusal.kind == Kind::NoModule => {
+                let remedy = Piece::DrbdModule.remedy();
+                Failure::generic(format!("{what}: {refusal}; if it is missing, {remedy}"))
+            }
             ToolError::Refused(refusal) => {
                 let exit = match refusal.kind {
                     Kind::NotPermitted => Exit::Permission,
@@ -251,7 +256,8 @@ fn read_listing(text: &str) -> Result<DrbdState, Failure> {
 
 fn find(tool: &str) -> Result<std::path::PathBuf, Failure> {
     child::find_tool(tool).ok_or_else(|| {
-        Failure::installed(format!("the program {tool} was not found; install drbd-utils"))
+        let remedy = Piece::DrbdTools.remedy();
+        Failure::installed(format!("the program {tool} was not found; {remedy}"))
     })
 }
 

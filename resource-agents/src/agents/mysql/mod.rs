@@ -20,7 +20,7 @@ use crate::shared::preparation::Preparation;
 use std::path::PathBuf;
 
 use crate::agents::Agent;
-use crate::confinement::apparmor_denial;
+use crate::confinement::apparmor::Profile;
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
 use crate::replicated::actions;
 use crate::shared::child;
@@ -252,7 +252,8 @@ impl Instance {
     }
 
     fn check_confinement(&self) -> Outcome {
-        let denial = apparmor_denial(&self.program()?, &self.datadir);
+        let profile = Profile::of(&self.program()?);
+        let denial = profile.and_then(|it| it.denial(&self.datadir, self.config.as_deref()));
         denial.map_or(Ok(()), |denial| Err(Failure::installed(denial)))
     }
 

@@ -64,7 +64,7 @@ impl AgentCatalog for Machine {
             "fence_door" => {
                 FenceAgent::Told { parameters: Vec::new(), actions: list(&["on", "off", "status"]) }
             }
-            _ => FenceAgent::Absent,
+            _ => FenceAgent::Absent { remedy: "install fence-agents".to_owned() },
         }
     }
 }

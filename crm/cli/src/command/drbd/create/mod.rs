@@ -1,6 +1,7 @@
 //! `crm drbd create`: checks two nodes, asks, and makes a replicated filesystem on their disks.
 
 mod existing;
+mod init_check;
 mod nodes;
 mod plan;
 
@@ -39,7 +40,7 @@ pub(super) fn run(
     let wishes = plan::wishes(args, &cluster, &status.node.clone().unwrap_or_default())?;
     let names = wishes.each_ref().map(|it| it.node.clone());
     let mut nodes = Nodes::new(place, names);
-    let found = nodes.run(wishes.clone().map(Step::Inspect)).map_err(refused)?;
+    let mut found = nodes.run(wishes.clone().map(Step::Inspect)).map_err(refused)?;
     let user = started_group(&cluster, &status, &args.resource);
     if let Some(volume) = Existing::among(&found) {
         volume.check_request(args, &found)?;
@@ -52,6 +53,9 @@ pub(super) fn run(
         return restore(&mut nodes, &volume, &found.map_err(refused)?, args, output);
     }
 
+    if found[0].progress.as_ref().is_none_or(|it| it.stage < Stage::Filled) {
+        found[0].refusals.extend(init_check::apparmor_denial(args));
+    }
     report_findings(&found, args)?;
     if let Some(group) = user {
         let hint =
