@@ -319,6 +319,7 @@ machines-long() {
     tests/machines/prepare podman
     tests/machines/prepare peers
     tests/machines/prepare fresh
+    tests/machines/prepare selinux
     note "the tests that need DRBD 9 are left to the level drbd-9"
     prepare_machines
     machine_tests --ignored --skip ansible:: --skip drbd9:: --skip storage:: --skip stalls:: --skip clean_reboots::
