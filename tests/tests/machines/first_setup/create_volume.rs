@@ -27,7 +27,7 @@ const USES: [(&str, &str); 13] = [
     ("blockdev --setro $D", "is read-only"),
 ];
 
-fn cluster(lab: &mut Laboratory, sizes: [u64; 2]) -> [Machine; 2] {
+pub(super) fn cluster(lab: &mut Laboratory, sizes: [u64; 2]) -> [Machine; 2] {
     let mut nodes = nodes_of(lab, Specification::fresh, sizes);
     on_both(&mut nodes, |node| node.ok("systemctl disable --now mariadb").map(drop)).unwrap();
     nodes[0].write_file("/etc/crm/cluster.yaml", CLUSTER).unwrap();

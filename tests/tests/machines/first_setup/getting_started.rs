@@ -15,7 +15,7 @@ const FAILOVER: &str = "7. Test a failover";
 const END: &str = "Before production";
 
 /// A stand-in for Ubuntu's profile. It has the same rule for the data, and allows all else.
-const PROFILE: &str = "/usr/sbin/mariadbd flags=(attach_disconnected) {
+pub(super) const PROFILE: &str = "/usr/sbin/mariadbd flags=(attach_disconnected) {
   capability, network, signal,
   /{,{dev,etc,proc,run,sys,tmp,usr,var/tmp}/{,**}} mrwk,
   /var/lib/mysql/{,**} rwk,
