@@ -31,6 +31,8 @@ pub struct Images {
     pub podman: PathBuf,
     /// The same with udev, AppArmor and MariaDB instead.
     pub fresh: PathBuf,
+    /// The same with MariaDB and Debian's SELinux policy instead.
+    pub selinux: PathBuf,
     /// The same with nginx, HAProxy, Apache and MariaDB instead.
     pub services: PathBuf,
     /// [`Self::services`] with our package on it, made like [`Self::light`].
@@ -69,6 +71,7 @@ impl Images {
             services: current.join("services.img"),
             podman: current.join("podman.img"),
             fresh: current.join("fresh.img"),
+            selinux: current.join("selinux.img"),
             storage: current.join("storage.img"),
             light_servers: directory.join("light-servers.img"),
             light_services: directory.join("light-services.img"),
@@ -83,6 +86,7 @@ impl Images {
             System::Services => &self.services,
             System::Podman => &self.podman,
             System::Fresh => &self.fresh,
+            System::Selinux => &self.selinux,
             System::Storage => &self.storage,
             System::Light => &self.light,
             System::Servers => &self.light_servers,

@@ -44,6 +44,8 @@ pub enum System {
     Podman,
     /// As [`System::Debian`], with udev, AppArmor and MariaDB: `tests/machines/prepare fresh`.
     Fresh,
+    /// As [`System::Debian`], with MariaDB and enforcing SELinux: `tests/machines/prepare selinux`.
+    Selinux,
     /// As [`System::Debian`], with udev and storage software: `tests/machines/prepare storage`.
     Storage,
 }
@@ -146,6 +148,11 @@ impl Specification {
         Self { system: System::Fresh, memory: 768, ..Self::debian(name) }
     }
 
+    /// [`Self::fresh`], with enforcing SELinux instead of AppArmor.
+    pub fn selinux(name: &str) -> Self {
+        Self { system: System::Selinux, memory: 1024, ..Self::debian(name) }
+    }
+
     /// [`Self::debian`], with udev, LVM, LUKS, iSCSI, SBD, NFS and Docker.
     pub fn storage(name: &str) -> Self {
         Self { system: System::Storage, memory: 1024, ..Self::debian(name) }
@@ -242,6 +249,9 @@ impl Machine {
             words.push_str(&format!(" tsc_early_khz={rate}"));
         }
         words.push_str(&format!(" systemd.machine_id={:032x}", 0x1ab_0000 + u128::from(number)));
+        if specification.system == System::Selinux {
+            words.push_str(" security=selinux");
+        }
         let mut arguments: Vec<String> = Vec::new();
         let mut add = |given: &[&str]| arguments.extend(given.iter().map(|&s| s.to_owned()));
         // When its cache of translated code is full, the emulator empties it, and the guest is slow for seconds.

@@ -2,7 +2,9 @@
 
 mod create_volume;
 mod getting_started;
+mod missing_pieces;
 mod reader;
+mod selinux;
 
 use std::time::Duration;
 
