@@ -51,7 +51,7 @@ lint_packages() { need shellcheck shellcheck ansible-lint ansible-lint; }
 
 ansible_packages() {
     need ansible-core ansible-playbook python3-apt /usr/lib/python3/dist-packages/apt apt-utils apt-ftparchive \
-        gnupg gpg-agent openssh-client ssh busybox-static busybox jq jq
+        gnupg gpg-agent openssh-client ssh busybox-static busybox jq jq openssl openssl
 }
 
 machine_packages() { need util-linux setpriv lowdown lowdown; }

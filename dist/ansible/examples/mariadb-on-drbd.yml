@@ -1,7 +1,7 @@
 ---
 # MariaDB on DRBD on two Debian machines. Beside this file:
 #   cluster.yaml   as in Getting started
-#   authkeys       from `crm keygen authkeys`, encrypted with ansible-vault
+#   authkeys       the key file, encrypted with ansible-vault
 #   crm.asc        from your repository, whose URL is the variable crm_repository
 - name: Run MariaDB on DRBD
   hosts: shop

@@ -1,7 +1,7 @@
 ---
 # A PostgreSQL pair on two Debian machines. Beside this file:
 #   cluster.yaml          as in the layout "A PostgreSQL pair"
-#   authkeys              from `crm keygen authkeys`, encrypted with ansible-vault
+#   authkeys              the key file, encrypted with ansible-vault
 #   replicator.password   one line of letters and digits, encrypted too
 #   crm.asc               from your repository, whose URL is the variable crm_repository
 - name: Run a PostgreSQL pair

@@ -1,7 +1,7 @@
 ---
 # HAProxy on Debian machines, with one address. Beside this file:
 #   cluster.yaml, haproxy.cfg   as in the layout "A proxy pair"
-#   authkeys                    from `crm keygen authkeys`, encrypted with ansible-vault
+#   authkeys                    the key file, encrypted with ansible-vault
 #   crm.asc                     from your repository, whose URL is the variable crm_repository
 - name: Run a proxy pair
   hosts: shop
