@@ -1,7 +1,7 @@
 //! Groups that are not served, and groups that have no other node to go to.
 
 use super::advice::{find_node, obstacles, ways_out};
-use super::replicated_data::{is_safe_target, missing_copy_advice, resyncs};
+use super::replicated_data::{absent_copy_advice, is_safe_target, missing_copy_advice, resyncs};
 use super::{ClusterProblem, Gravity, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
 use crate::served::{is_left_broken, is_served, is_silent, reported, runs};
@@ -589,8 +589,9 @@ fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
         let (id, on) = (&group.id, group.owner.as_ref().map_or("its node", NodeId::as_str));
         for (resource, reason, since) in degradations(group, seen.background) {
             // An address with a duplicate would start on no node.
-            let is_address =
-                group.resources.iter().any(|it| it.id == *resource && it.agent == "vip");
+            let has_agent =
+                |name| group.resources.iter().any(|it| it.id == *resource && it.agent == name);
+            let (is_address, is_volume) = (has_agent("vip"), has_agent("drbd"));
             let (node, resource) = (NodeId::new(on), resource.clone());
             let reason = reason.to_owned();
             let kind = ProblemKind::GroupDegraded { group: id.clone(), node, resource, reason };
@@ -605,7 +606,9 @@ fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
                 Some(Verdict { node, .. }) => format!(
                     "{repair}; if that needs {on} free, first run `crm migrate {id} {node}`"
                 ),
-                None => missing_copy_advice(group, seen.status).unwrap_or(repair),
+                None => missing_copy_advice(group, seen.status)
+                    .or_else(|| absent_copy_advice(group, seen.status).filter(|_| is_volume))
+                    .unwrap_or(repair),
             };
             let mut problem = ClusterProblem::new(kind).next(next).since(since, seen.now);
             problem.what.extend(since.map(|_| ". It has been so"));

@@ -139,6 +139,13 @@ pub(super) fn missing_copy_advice(group: &GroupStatus, status: &Status) -> Optio
     is_down.then(|| format!("bring up the copy on {node}; `crm why {}` shows its state", group.id))
 }
 
+/// Advice for a copy whose node is away, as after every failover. The owner has nothing to repair.
+pub(super) fn absent_copy_advice(group: &GroupStatus, status: &Status) -> Option<String> {
+    let mut absent = status.nodes.iter().filter(|it| it.state != NodeState::Online);
+    let node = absent.find(|it| group.stale_marks.contains_key(&it.id))?;
+    Some(format!("bring {} back; its copy then catches up by itself", node.id))
+}
+
 /// The resyncs of a group. Both ends report each one; the owner's report is preferred.
 #[must_use]
 pub fn resyncs(group: &GroupStatus) -> SortedMap<&ResourceId, Resync> {

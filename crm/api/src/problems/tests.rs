@@ -611,6 +611,29 @@ fn a_reboot_excuses_a_missing_standby_only_if_the_service_uses_that_node() {
 }
 
 #[test]
+fn after_a_failover_the_advice_is_about_the_dead_node_unless_a_server_is_degraded() {
+    for (agent, advice) in [("drbd", "bring beta back"), ("mysql", "repair that fault")] {
+        let mut group = running("db", "alpha", unable(Obstacle::Standby));
+        group.stale_marks.insert("beta".into(), "it is off".to_owned());
+        group.resources.push(ResourceStatus {
+            id: "data".into(),
+            agent: agent.into(),
+            phase: ResourcePhase::Running,
+            reason: None,
+            restarts: 0,
+            attributes: [("degraded".into(), "something is wrong".into())].into(),
+        });
+        let mut status = status(vec![group]);
+        status.nodes[1].state = NodeState::Dead;
+
+        let found = found(&status);
+        let degraded = found.iter().find(|it| matches!(it.kind, ProblemKind::GroupDegraded { .. }));
+        let line = degraded.expect("a degraded group").line(None);
+        assert!(line.contains(advice), "{line}");
+    }
+}
+
+#[test]
 fn a_reboot_does_not_excuse_a_lost_disk_of_the_serving_node() {
     for has_lost_disk in [false, true] {
         let mut group = running("web", "alpha", unable(Obstacle::Standby));

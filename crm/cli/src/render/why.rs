@@ -127,7 +127,7 @@ pub(crate) fn draw(
     section(&mut text, "failures", group.failures.iter().map(|(n, f)| format!("on {n} {f}")));
     section(
         &mut text,
-        "banned",
+        "stale until the copy has caught up",
         group.stale_marks.iter().map(|(n, r)| format!("on {n}: {}", mark_reason(r))),
     );
     section(

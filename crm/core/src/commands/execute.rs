@@ -414,7 +414,11 @@ pub(super) fn known_group(cluster: &Cluster, group: &GroupId) -> Result<(), Outc
         return Ok(());
     }
     let names: Vec<&str> = cluster.groups.iter().map(|g| g.id.as_str()).collect();
-    Err(refused(format!("there is no group {group}"), &format!("groups: {}", names.join(", "))))
+    let hint = match names[..] {
+        [] => "no group is in force yet; run `crm apply` after editing cluster.yaml".to_owned(),
+        _ => format!("groups: {}", names.join(", ")),
+    };
+    Err(refused(format!("there is no group {group}"), &hint))
 }
 
 pub(super) fn known_node(cluster: &Cluster, node: &NodeId) -> Result<(), Outcome> {
