@@ -7,3 +7,4 @@ readme: README.md
 authors: [The crm project]
 license: [MIT, Apache-2.0]
 tags: [infrastructure, linux]
+repository: ""

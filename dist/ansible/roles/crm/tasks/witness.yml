@@ -11,7 +11,7 @@
     - crm_leader.has_witness_keys or not ansible_check_mode
   vars:
     crm_witness_file: "{{ crm_witness_text.content | default('') | b64decode | from_yaml or {} }}"
-    crm_witness_entry: "{{ {'port': crm_leader.port, 'clusters': {crm_leader.cluster: {} } } }}"
+    crm_witness_entry: "{{ {'port': crm_leader.port, 'clusters': {crm_leader.cluster: {}}} }}"
   block:
     - name: Read the witness's key on a node
       ansible.builtin.slurp:
@@ -49,4 +49,4 @@
       ansible.builtin.systemd:
         name: crm-witness
         enabled: true
-        state: "{{ 'restarted' if crm_witness_edit is changed else 'started' }}"
+        state: "{{ 'restarted' if crm_witness_edit.changed else 'started' }}"
