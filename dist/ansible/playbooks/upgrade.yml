@@ -18,9 +18,10 @@
       failed_when: crm_status.rc not in [0, 5, 6]
       check_mode: false
 
-    - name: Check that the cluster can spare this daemon for a moment
+    # The last node of a pair would lose its quorum in the reload.
+    - name: Check that all nodes are online
       crm.cluster.wait_for_nodes:
-        nodes: "{{ crm_before.nodes | selectattr('state', 'in', ['online', 'joining']) | map(attribute='id') }}"
+        nodes: "{{ crm_before.nodes | map(attribute='id') }}"
         timeout: "{{ crm_timeout | default(300) }}"
       when: crm_is_node | bool
 

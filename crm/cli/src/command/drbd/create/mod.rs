@@ -43,7 +43,11 @@ pub(super) fn run(
     let mut found = nodes.run(wishes.clone().map(Step::Inspect)).map_err(refused)?;
     let user = started_group(&cluster, &status, &args.resource);
     if let Some(volume) = Existing::among(&found) {
-        volume.check_request(args, &found)?;
+        if let Err(mismatch) = volume.check_request(args, &found) {
+            // A disk that has failed is the better explanation.
+            report_findings(&found, args)?;
+            return Err(mismatch);
+        }
         if volume.is_complete(&found, user.is_some()) {
             note_skipped_init(args);
             print_resources("exists already", volume.plan(), args, output)?;
