@@ -25,6 +25,9 @@ use std::hash::Hash;
 
 /// After a stall, the node reads queued heartbeats for this long before it acts on a claim in them.
 const CATCHES_UP: Span = Span::millis(20);
+/// Linux repeats an unanswered ARP request this often. Until the next one, no heartbeat crosses a
+/// link that has just returned.
+const ARP_RETRY: Span = Span::secs(1);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Silence {
@@ -225,7 +228,7 @@ impl LocalGroups {
         // The fault may also have caused the silence, as a pulled cable does. The owner gets a few
         // heartbeats to show that it still has the group.
         let ended = self.silence.external_faults.get(id).copied().flatten();
-        let pause = (view.env.timing.keepalive * 3).min(view.env.timing.deadtime);
+        let pause = (ARP_RETRY + view.env.timing.keepalive * 3).min(view.env.timing.deadtime);
         let earliest = ended.map_or(view.env.now, |at| at + pause);
 
         let has_joined = view.applied().is_some();

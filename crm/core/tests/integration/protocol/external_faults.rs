@@ -122,10 +122,10 @@ fn a_group_that_failed_everywhere_is_tried_again_by_itself() {
     assert_eq!(lab.holders("web").len(), 1, "{:#?}", lab.log);
 }
 
-/// The carrier is back a moment before the first heartbeat arrives. `set_carrier` tells node b of
-/// it.
+/// The carrier is back before the first heartbeat arrives: by a moment, or by the second after which
+/// the owner repeats its ARP request. `set_carrier` tells node b of it.
 fn replug_standby(config: &str, set_carrier: fn(&mut Lab, bool)) {
-    for (silence, holder) in [(Span::millis(20), "a"), (Span::secs(2), "b")] {
+    for (silence, holder) in [(Span::millis(20), "a"), (Span::secs(1), "a"), (Span::secs(2), "b")] {
         let mut lab = steady(config);
         lab.cut("a", "b");
         set_carrier(&mut lab, false);
