@@ -165,9 +165,10 @@ impl<'a> View<'a> {
     pub(crate) fn spare_votes(self) -> Option<usize> {
         let record = self.record()?;
         let store = self.reachable_store();
-        // A voter counts only if heartbeats pass in both directions.
+        // A voter counts only if it shares this history, and heartbeats pass in both directions.
         let reachable = |voter: &&NodeId| {
-            let peer = self.peers().get(*voter).filter(|peer| peer.alive);
+            let peer = self.peers().get(*voter).filter(|peer| peer.alive && !peer.forked);
+            let peer = peer.filter(|it| it.report.as_ref().is_none_or(|it| it.refuses.is_none()));
             let beat = peer.and_then(|peer| peer.heartbeat.as_ref());
             **voter == self.env.id
                 || store.as_ref() == Some(*voter)

@@ -75,3 +75,25 @@ fn h22_changed_disk_id_costs_the_vote_only_if_current_and_the_rest_can_commit() 
     ];
     changes_unless(c_has_another_disk, &["a", "b"], obstacles);
 }
+
+#[test]
+fn a_voter_with_a_diverged_history_is_no_spare_vote() {
+    let all_follow = || {
+        let mut fixture = Fixture::new("device a b c | g");
+        for name in ["b", "c"] {
+            fixture.beat(name).hears.push("a".into());
+        }
+        fixture
+    };
+    assert_eq!(all_follow().base.view().spare_votes(), Some(1));
+
+    let divergences: &[Case] = &[
+        ("it has another history", |s| s.peer("c").forked = true),
+        ("it refuses the records", |s| s.report("c").refuses = Some(Epoch(2))),
+    ];
+    for (what, diverge) in divergences {
+        let mut fixture = all_follow();
+        diverge(&mut fixture);
+        assert_eq!(fixture.base.view().spare_votes(), Some(0), "{what}");
+    }
+}
