@@ -129,8 +129,9 @@ pub(super) fn apply(
                  {node} is stale, because the cluster would then take that copy for a good one"
             ),
             &format!(
-                "bring that copy up to date first (`crm drbd status`); or keep {group} off {node}, \
-                 with `only_preferred: true` and a `prefer` without {node}"
+                "bring that copy up to date first (`crm drbd status`); or keep {group}, and any \
+                 group that gets its data, off {node} with `only_preferred: true` and a `prefer` \
+                 without {node}"
             ),
         ));
     }

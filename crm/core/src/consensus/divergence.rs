@@ -51,8 +51,9 @@ impl Consensus {
 
         let reason = format!(
             "this node and node {from} have parted histories: each may have changes that the \
-             other lacks, so this node stops everything. Decide whose changes to keep. On the side \
-             that you give up, usually this one, empty the state directories and join again"
+             other lacks, so this node stops everything. Compare `crm config` on both, and decide \
+             whose changes to keep. On the side that you give up, usually this one, empty the \
+             state directories and join again"
         );
         let fork = Fork { reason, node: from.clone(), winner: epoch, refused: true };
         self.give_way_to(env, members, record.stamp, fork, out);
