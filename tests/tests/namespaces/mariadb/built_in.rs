@@ -162,7 +162,10 @@ fn i8_with_sync_required_a_commit_waits_and_one_that_was_released_ends_the_failo
 
     pair.lab.node("beta").script("nft delete table ip fault");
     pair.wait_standby("beta");
-    pair.wait_status("no problems");
+    pair.wait_status("[group-recovered]");
+    pair.lab.wait("only the note of that outage remains", LIMIT, |lab| {
+        lab.node("alpha").run("crm", &["status", "--check"]).code == 0
+    });
     pair.fails_over("power cut", "beta", || pair.crash("alpha"));
 }
 
