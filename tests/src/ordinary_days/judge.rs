@@ -255,6 +255,11 @@ impl Judge {
         self.nodes[node].may_be_outdated |= self.has_just_crashed(1 - node, now);
     }
 
+    /// Whether the node gets no quorum until its peer returns or is confirmed dead.
+    pub(super) fn awaits_peer(&self, node: usize) -> bool {
+        self.nodes[node].may_be_outdated
+    }
+
     /// Whether the node can have changes of its own, which `crm confirm-dead` has given up. A
     /// node that lost its power may have been in the middle of a takeover.
     pub(super) fn may_have_diverged(&self, node: usize) -> bool {

@@ -129,8 +129,10 @@ impl<S: Site> Operator<S> {
             Power::On if judge.in_standby(peer) => views[peer].has_joined(),
             Power::On => self.watch.is_whole() && !views[owner].has_problem("rebooting"),
         };
-        // A silent node in standby is not fenced until the other one needs its vote.
-        let is_vote_missed = judge.power(peer) == Power::Off && judge.in_standby(peer);
+        // A silent node in standby is not fenced until the other one needs its vote, and none is
+        // fenced by a daemon that was reloaded just after it had crashed.
+        let is_vote_missed =
+            judge.power(peer) == Power::Off && (judge.in_standby(peer) || judge.awaits_peer(owner));
         is_settled
             && judge.is_served(Instant::now())
             && judge.power(owner) == Power::On

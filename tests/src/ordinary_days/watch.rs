@@ -236,7 +236,7 @@ impl<S: Site> Watch<S> {
         self.log(&format!("FAILED: {line}"));
         let mut text = self.diary.clone();
         for (node, name) in NAMES.iter().enumerate() {
-            let script = "exec 2>&1; crm status; crm why; crm status --json";
+            let script = "exec 2>&1; crm status; crm status --json";
             let (_, status) = self.site.run(node, script).unwrap_or_default();
             text += &format!("---- {name}: status\n{status}\n---- {name}: log\n");
             text += &self.site.log(node);
