@@ -89,7 +89,7 @@ struct History {
     crashed: Option<Instant>,
     /// It last went off by a shutdown.
     has_halted: bool,
-    /// It has served, fenced or taken an operator's command while its peer was away.
+    /// It has taken over, served, fenced or taken an operator's command while its peer was away.
     has_acted_alone: bool,
     /// Its peer may have changed the cluster state since they were last in contact.
     may_be_outdated: bool,
@@ -248,6 +248,13 @@ impl Judge {
     pub(super) fn note_change_by(&mut self, node: usize) {
         let peer = &self.nodes[1 - node];
         self.nodes[node].has_acted_alone = peer.power == Power::Off || peer.is_joining;
+    }
+
+    /// The node has taken over, and the client has not reached it yet. Other clients may have,
+    /// and a peer in standby has no running replica that would know.
+    pub(super) fn note_takeover(&mut self, node: usize) {
+        self.note_change_by(node);
+        self.nodes[node].left_unknown_data |= self.nodes[1 - node].in_standby;
     }
 
     /// A new daemon does not fence a peer that it has never met.

@@ -81,6 +81,14 @@ impl NodeView {
             && nodes.any(|node| node["id"] == self.status["node"] && node["voter"] == true)
     }
 
+    /// Whether the cluster has granted this node the replicated service, or else the only group.
+    pub(super) fn owns_data(&self) -> bool {
+        let service = &self.status["services"][0]["id"];
+        let mut groups = self.status["groups"].as_array().into_iter().flatten();
+        let group = groups.find(|group| service.is_null() || group["id"] == *service);
+        self.has_joined() && group.is_some_and(|group| group["owner"] == self.status["node"])
+    }
+
     /// Whether the status promises a takeover. The laboratory's configuration always has risks,
     /// and the judge counts lost rows itself.
     pub(super) fn is_clean(&self) -> bool {

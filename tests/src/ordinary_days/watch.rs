@@ -121,6 +121,9 @@ impl<S: Site> Watch<S> {
         if view.has_joined() {
             self.record(node, Event::Joined)?;
         }
+        if view.owns_data() && self.judge.owner() != node {
+            self.judge.note_takeover(node);
+        }
         for awaited in (0..2).filter(|it| view.will_reboot(*it)) {
             self.record(awaited, Event::AwaitsReboot)?;
         }

@@ -112,6 +112,26 @@ fn after_a_shutdown_of_the_site_nothing_is_excused_once_both_nodes_are_on() {
 }
 
 #[test]
+fn a_takeover_counts_although_the_client_has_not_reached_the_new_owner() {
+    let after_shutdown_of_beta = |of_alpha, takes_over| {
+        let mut story = Story::new().then(ALPHA, of_alpha);
+        if takes_over {
+            story.judge.note_takeover(BETA);
+        }
+        story.then(BETA, SHUTDOWN)
+    };
+    assert!(!after_shutdown_of_beta(SHUTDOWN, false).judge.may_have_diverged(BETA));
+    assert!(after_shutdown_of_beta(SHUTDOWN, true).judge.may_have_diverged(BETA));
+
+    let verdict = |takes_over| {
+        let story = after_shutdown_of_beta(&[Event::Standby], takes_over);
+        story.then(ALPHA, &[Event::Online]).after(60)
+    };
+    assert_eq!(verdict(false), Verdict::Failed(Failure::DownBesideGoodCopy(ALPHA)));
+    assert_eq!(verdict(true), Verdict::Excusable(ALPHA, vec![Excuse::PeerMayHaveNewerData]));
+}
+
+#[test]
 fn the_serving_node_is_stopped_only_for_a_reason_of_its_own() {
     let stopped = Some(Failure::ServingNodeStopped(ALPHA));
     assert_eq!(Story::new().then(BETA, SHUTDOWN).write(ALPHA, "second", &[ALPHA]), stopped);
