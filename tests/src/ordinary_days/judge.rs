@@ -89,6 +89,8 @@ struct History {
     crashed: Option<Instant>,
     /// It last went off by a shutdown.
     has_halted: bool,
+    /// It has announced a shutdown since it last joined, even if a power cut has ended that.
+    has_left: bool,
     /// It has taken over, served, fenced or taken an operator's command while its peer was away.
     has_acted_alone: bool,
     /// Its peer may have changed the cluster state since they were last in contact.
@@ -162,6 +164,7 @@ impl Judge {
             Event::Joined => {
                 let own = &mut self.nodes[node];
                 own.is_joining = false;
+                own.has_left = own.power == Power::Leaving;
                 own.may_be_outdated &= own.power == Power::Leaving;
             }
             Event::ShutdownBegan => self.begin_absence(node, Power::Leaving, now),
@@ -185,7 +188,8 @@ impl Judge {
                 peer.left_unknown_data |= self.is_asynchronous && peer.power == Power::Leaving;
             }
             Event::Online => self.nodes[node].in_standby = false,
-            Event::AwaitsReboot | Event::AdviceFollowed => {}
+            Event::AdviceFollowed => self.note_change_by(node),
+            Event::AwaitsReboot => {}
         }
 
         if !matches!(event, Event::Joined | Event::AdviceFollowed) {
@@ -215,6 +219,7 @@ impl Judge {
         let own = &mut self.nodes[node];
         own.left_unknown_data |= !is_watched;
         own.may_be_outdated |= may_continue;
+        own.has_left |= power == Power::Leaving;
         own.power = power;
     }
 
@@ -231,8 +236,10 @@ impl Judge {
             own.was_dismissed = both_in_standby;
             // While a node serves, it is known to have the newest data.
             own.left_unknown_data &= own.power == Power::Leaving;
-            self.nodes[1 - write.node].left_unknown_data = false;
-            self.note_change_by(write.node);
+            let peer = &mut self.nodes[1 - write.node];
+            peer.left_unknown_data = false;
+            let is_alone = peer.power == Power::Off || peer.is_joining;
+            self.nodes[write.node].has_acted_alone = is_alone;
         }
 
         self.expected.insert(write.row, write.clone());
@@ -244,10 +251,11 @@ impl Judge {
         (!self.was_released(&before)).then_some(Failure::ServingNodeStopped(before.node))
     }
 
-    /// The node has acknowledged a row, or has accepted a command that changes the cluster state.
+    /// The node has changed the cluster state. The daemon of a peer that is shutting down may
+    /// have ended already.
     pub(super) fn note_change_by(&mut self, node: usize) {
         let peer = &self.nodes[1 - node];
-        self.nodes[node].has_acted_alone = peer.power == Power::Off || peer.is_joining;
+        self.nodes[node].has_acted_alone = peer.power != Power::On || peer.is_joining;
     }
 
     /// The node has taken over, and the client has not reached it yet. Other clients may have,
@@ -361,7 +369,7 @@ impl Judge {
         let (own, peer) = (&self.nodes[node], &self.nodes[1 - node]);
         let facts = [
             (Excuse::BootedAlone, own.may_be_outdated),
-            (Excuse::PeerMayBeBooting, own.is_joining && own.has_halted && peer.has_halted),
+            (Excuse::PeerMayBeBooting, own.is_joining && own.has_left && peer.has_left),
             (Excuse::PeerMayHaveNewerData, peer.left_unknown_data),
         ];
         let holding = facts.into_iter().filter(|(_, holds)| *holds && peer.power == Power::Off);

@@ -200,7 +200,10 @@ impl<S: Site> Operator<S> {
             }
             Step::CrmReboot => {
                 let nodes = if self.rng.u8(..3) == 0 { "--all" } else { name };
-                watch.command(terminal, &format!("crm reboot {nodes} --yes --no-wait"));
+                let command = format!("crm reboot {nodes} --yes --no-wait");
+                if watch.command(terminal, &command) == Some(0) {
+                    watch.judge.note_change_by(terminal);
+                }
             }
             Step::Reload => {
                 if watch.command(node, "crm keep") == Some(0) {

@@ -112,6 +112,20 @@ fn after_a_shutdown_of_the_site_nothing_is_excused_once_both_nodes_are_on() {
 }
 
 #[test]
+fn a_power_cut_does_not_undo_the_announcement_of_a_shutdown() {
+    let after_reboot_of_beta = |of_alpha| {
+        let mut story = Story::new().then(ALPHA, of_alpha);
+        story.now += SECOND * 10;
+        story.write(BETA, "second", &[BETA]);
+        story.then(BETA, SHUTDOWN).then(BETA, &[Event::Booted]).after(60)
+    };
+    let failed = Verdict::Failed(Failure::DownBesideGoodCopy(BETA));
+    assert_eq!(after_reboot_of_beta(&[Event::PowerCut]), failed);
+    let excused = Verdict::Excusable(BETA, vec![Excuse::PeerMayBeBooting]);
+    assert_eq!(after_reboot_of_beta(&[Event::ShutdownBegan, Event::PowerCut]), excused);
+}
+
+#[test]
 fn a_takeover_counts_although_the_client_has_not_reached_the_new_owner() {
     let after_shutdown_of_beta = |of_alpha, takes_over| {
         let mut story = Story::new().then(ALPHA, of_alpha);
