@@ -183,9 +183,9 @@ impl Judge {
             }
             Event::Standby => {
                 self.nodes[node].in_standby = true;
-                // Its asynchronous replica stops, and misses the end of the peer's shutdown.
+                // Its replica stops, and misses the end of the peer's shutdown.
                 let peer = &mut self.nodes[1 - node];
-                peer.left_unknown_data |= self.is_asynchronous && peer.power == Power::Leaving;
+                peer.left_unknown_data |= peer.power == Power::Leaving;
             }
             Event::Online => self.nodes[node].in_standby = false,
             Event::AdviceFollowed => self.note_change_by(node),

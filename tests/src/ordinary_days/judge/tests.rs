@@ -112,6 +112,13 @@ fn after_a_shutdown_of_the_site_nothing_is_excused_once_both_nodes_are_on() {
 }
 
 #[test]
+fn a_replica_that_goes_into_standby_misses_the_end_of_the_primarys_shutdown() {
+    let story = Story::new().then(ALPHA, &[Event::ShutdownBegan]).then(BETA, &[Event::Standby]);
+    let story = story.then(ALPHA, &[Event::Halted]).then(BETA, &[Event::Online]);
+    assert_eq!(story.after(60), Verdict::Excusable(BETA, vec![Excuse::PeerMayHaveNewerData]));
+}
+
+#[test]
 fn a_power_cut_does_not_undo_the_announcement_of_a_shutdown() {
     let after_reboot_of_beta = |of_alpha| {
         let mut story = Story::new().then(ALPHA, of_alpha);
