@@ -183,9 +183,7 @@ impl Judge {
             }
             Event::Standby => {
                 self.nodes[node].in_standby = true;
-                // Its replica stops, and misses the end of the peer's shutdown.
-                let peer = &mut self.nodes[1 - node];
-                peer.left_unknown_data |= peer.power == Power::Leaving;
+                self.stop_replica(node, now);
             }
             Event::Online => self.nodes[node].in_standby = false,
             Event::AdviceFollowed => self.note_change_by(node),
@@ -207,20 +205,24 @@ impl Judge {
 
     fn begin_absence(&mut self, node: usize, power: Power, now: Instant) {
         let has_just_crashed = self.has_just_crashed(1 - node, now);
-        let peer = &mut self.nodes[1 - node];
+        let peer = &self.nodes[1 - node];
         let is_watched = peer.power == Power::On && !peer.is_joining;
         let may_continue = peer.power != Power::Off || has_just_crashed;
-
-        // This node will miss the end of its peer's shutdown, or an asynchronous replica will
-        // forget that it was connected when its primary died.
-        let forgets = self.is_asynchronous && has_just_crashed;
-        peer.left_unknown_data |= peer.power == Power::Leaving || forgets;
+        self.stop_replica(node, now);
 
         let own = &mut self.nodes[node];
         own.left_unknown_data |= !is_watched;
         own.may_be_outdated |= may_continue;
         own.has_left |= power == Power::Leaving;
         own.power = power;
+    }
+
+    /// The node will miss the end of its peer's shutdown, or an asynchronous replica will forget
+    /// that it was connected when its primary died.
+    fn stop_replica(&mut self, node: usize, now: Instant) {
+        let forgets = self.is_asynchronous && self.has_just_crashed(1 - node, now);
+        let peer = &mut self.nodes[1 - node];
+        peer.left_unknown_data |= peer.power == Power::Leaving || forgets;
     }
 
     /// Whether the cluster may not have proved the node's death yet.

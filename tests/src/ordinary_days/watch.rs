@@ -19,7 +19,8 @@ pub(super) struct Watch<S> {
     /// Clients are unserved, and no node that may run the group has every row.
     pub(super) lacks_good_copy: bool,
     contents: [Option<(Instant, Option<SortedSet<u64>>)>; 2],
-    /// The commands that the status has named, and the operator has given, in this outage.
+    /// The commands that the status has named, and the operator has given, in this outage and
+    /// since the last boot.
     followed: Vec<String>,
     repaired: Option<Instant>,
     label: String,
@@ -69,6 +70,7 @@ impl<S: Site> Watch<S> {
 
     pub(super) fn power_on(&mut self, node: usize) -> Result<(), Failure> {
         self.site.power_on(node);
+        self.followed.clear();
         self.record(node, Event::Booted)
     }
 
