@@ -4,6 +4,7 @@
 use super::site::{NAMES, Site};
 use crate::machines::shell::quoted;
 use serde_json::Value;
+use std::time::Duration;
 
 /// In memory, and empty after a boot.
 const FOLDER: &str = "/run/lock/days";
@@ -11,6 +12,9 @@ const FOLDER: &str = "/run/lock/days";
 /// The part of `cluster.yaml` that lets `crm reboot` work.
 pub const REBOOT_YAML: &str =
     "reboot: {update: sleep 1, command: echo reboot 1<>/run/lock/days/button, timeout: 2m}\n";
+
+/// The `timeout` of [`REBOOT_YAML`].
+pub(super) const REBOOT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Starts the daemon of a machine that has booted. `wrapper` is a command that runs its init.
 pub fn start_daemon(site: &mut impl Site, node: usize, wrapper: &str, log: &str) {

@@ -2,7 +2,7 @@
 //! the operator waits, also during an outage, so that no later step hides it from the judge.
 
 use super::judge::{Event, Failure, Power};
-use super::node::{REBOOT, SHUT_DOWN, in_background};
+use super::node::{REBOOT, REBOOT_TIMEOUT, SHUT_DOWN, in_background};
 use super::report::Report;
 use super::site::{NAMES, Site};
 use super::watch::Watch;
@@ -106,7 +106,13 @@ impl<S: Site> Operator<S> {
 
     fn await_rest(&mut self) -> Result<(), Failure> {
         let times = self.watch.site.times();
-        let deadline = Instant::now() + times.resources * 6;
+        let mut deadline = Instant::now() + times.resources * 6;
+        self.watch.poll()?;
+        // A `crm reboot` that a later step has blocked ends only by its timeout.
+        if self.watch.views.iter().any(|view| view.has_problem("rebooting")) {
+            deadline += REBOOT_TIMEOUT;
+        }
+
         loop {
             std::thread::sleep(times.poll);
             self.watch.poll()?;
