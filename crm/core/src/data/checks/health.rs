@@ -47,7 +47,7 @@ pub enum CheckFailure {
     },
     /// The body lacks the text of `expect`.
     TextMissing,
-    /// Waiting does not cure this failure. It stays on its node: see [`Health::for_report`].
+    /// Waiting does not cure this failure. It stays on its node: see `Health::for_report`.
     CertificateExpired,
 }
 
