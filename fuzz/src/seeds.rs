@@ -99,7 +99,7 @@ impl Scenario {
             let mut last = 0;
             let mut beats = [None; 2];
             for (place, one) in heard.iter().enumerate() {
-                let Ok(bytes) = postcard::to_stdvec(&one.message) else { continue };
+                let Ok(bytes) = postcard::to_vec(&one.message) else { continue };
                 // The wait is encoded in steps of 8 ms, and the lowest bit selects the peer.
                 let waited = ((one.step - last) * STEP / 8_000).min(127) as u8;
                 let first = waited << 1 | one.peer as u8;

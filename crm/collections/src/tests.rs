@@ -8,7 +8,7 @@ use std::fmt::Debug;
 
 fn forms(value: &(impl Debug + Serialize)) -> (String, String, Vec<u8>) {
     let json = serde_json::to_string(value).unwrap();
-    (format!("{value:?}"), json, postcard::to_stdvec(value).unwrap())
+    (format!("{value:?}"), json, postcard::to_vec(value).unwrap())
 }
 
 fn entries(random: &mut Rng) -> Vec<(u8, u8)> {
@@ -70,7 +70,7 @@ fn the_set_behaves_like_the_standard_one() {
 #[test]
 fn unsorted_input_with_duplicates_is_read_as_the_standard_types_read_it() {
     for mut random in (0..200).map(Rng::with_seed) {
-        let bytes = postcard::to_stdvec(&entries(&mut random)).unwrap().repeat(2);
+        let bytes = postcard::to_vec(&entries(&mut random)).unwrap().repeat(2);
         let own: (SortedMap<u8, u8>, SortedSet<(u8, u8)>) = postcard::from_bytes(&bytes).unwrap();
         let standard: (BTreeMap<u8, u8>, BTreeSet<(u8, u8)>) =
             postcard::from_bytes(&bytes).unwrap();

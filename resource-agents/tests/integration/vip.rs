@@ -1,5 +1,7 @@
 //! `vip` against the real kernel: a link to a neighbour in a network namespace of its own.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -490,5 +492,49 @@ fn the_address_of_a_whole_network_is_refused() {
             vip(directory, address).run("start").code(6).because("stands for a whole network");
         }
         assert_eq!(addresses().matches(" 10.9.0.").count(), 1, "{}", addresses());
+    });
+}
+
+/// The kernel sends a long list in parts, and marks it as inconsistent if it changed between them.
+#[test]
+fn status_works_while_another_program_changes_many_addresses() {
+    isolated(|directory| {
+        let _neighbour = Neighbour::new();
+        let batch = directory.join("addresses");
+        let add = |n: u32| format!("address add 10.10.{}.{}/32 dev lo\n", n / 200, n % 200);
+        std::fs::write(&batch, (0..1000).map(add).collect::<String>()).expect("the batch");
+        tool(&format!("ip -batch {}", batch.display()));
+        let vip = vip(directory, "10.9.0.170");
+        vip.run("start").ok();
+
+        std::thread::scope(|scope| {
+            let checks = scope.spawn(|| {
+                for _ in 0..100 {
+                    vip.run("status").ok();
+                }
+            });
+            while !checks.is_finished() {
+                tool("ip address add 10.11.0.1/32 dev lo");
+                tool("ip address del 10.11.0.1/32 dev lo");
+            }
+        });
+    });
+}
+
+#[test]
+fn an_interface_that_cannot_be_decoded_does_not_fail_an_address_on_another() {
+    isolated(|directory| {
+        let _neighbour = Neighbour::new();
+        let created = Command::new("ip")
+            .args(["link", "add"])
+            .arg(OsStr::from_bytes(b"caf\xe9"))
+            .args(["type", "veth", "peer", "name", "other"])
+            .status();
+        assert!(created.expect("ip").success());
+
+        let vip = vip(directory, "10.9.0.170");
+        vip.run("start").ok();
+        vip.run("status").ok();
+        vip.run("stop").ok();
     });
 }

@@ -122,7 +122,7 @@ async fn receive(to_loop: &EventSender<WatchFired>, watched: &RefCell<WatchedNet
     // Removals may have been missed.
     watched.borrow_mut().arrived.clear();
     let listen = async {
-        while let Some((message, _)) = messages.next().await {
+        while let Some(Ok((message, _))) = messages.next().await {
             match message.payload {
                 NetlinkPayload::Overrun(_) => {
                     watched.borrow_mut().arrived.clear();
@@ -137,7 +137,7 @@ async fn receive(to_loop: &EventSender<WatchFired>, watched: &RefCell<WatchedNet
     };
     // Both run in one task, so that ending the task closes the socket.
     tokio::select! {
-        () = connection => {}
+        _ = connection => {}
         () = listen => {}
     }
 }

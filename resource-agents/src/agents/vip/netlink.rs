@@ -1,21 +1,26 @@
 //! All use of rtnetlink: reads links, addresses and routes, and adds and removes addresses.
 
+use std::future::ready;
 use std::net::IpAddr;
 
-use futures_util::TryStreamExt;
+use futures_util::{Stream, StreamExt, TryStreamExt};
 use nix::errno::Errno;
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::{
-    AddressAttribute, AddressFlags, AddressHeaderFlags, AddressMessage, CacheInfo,
+    AddressAttribute, AddressCacheInfo, AddressFlags, AddressHeaderFlags, AddressMessage,
 };
 use rtnetlink::packet_route::link::{
-    LinkAttribute, LinkExtentMask, LinkFlags, LinkLayerType, LinkMessage, Prop,
+    LinkAttribute, LinkExtMask, LinkFlags, LinkLayerType, LinkMessage, Prop,
 };
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage};
+use rtnetlink::proto::NetlinkProtoError;
 use rtnetlink::{Error, Handle};
 
 use super::{interface_choice, sysctl};
 use crate::contract::{Exit, Failure};
+
+/// How often a list is requested while the kernel says that it changed during the reading.
+const DUMP_ATTEMPTS: u32 = 100;
 
 /// One interface.
 #[derive(Debug, PartialEq, Eq)]
@@ -101,13 +106,11 @@ impl Snapshot {
     }
 }
 
-/// A netlink connection.
-pub(crate) struct Netlink {
-    handle: Handle,
-}
+/// Access to the kernel's network configuration. It exists only inside its event loop.
+pub(crate) struct Netlink(());
 
 impl Netlink {
-    /// Opens a connection, runs `work` and closes it.
+    /// Runs `work` in an event loop, whose end closes all sockets.
     pub(crate) fn with<T>(
         work: impl AsyncFnOnce(Netlink) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
@@ -115,14 +118,33 @@ impl Netlink {
             .enable_io()
             .build()
             .map_err(|error| Failure::system("cannot set up the event loop", &error))?;
-        runtime.block_on(async {
-            let (connection, handle, _) = rtnetlink::new_connection()
-                .map_err(|error| Failure::system("cannot open a netlink socket", &error))?;
-            let task = tokio::spawn(connection);
-            let result = work(Netlink { handle }).await;
-            task.abort();
-            result
-        })
+        runtime.block_on(work(Netlink(())))
+    }
+
+    /// Each request has a socket of its own, because an unfinished dump blocks its socket.
+    fn connect(&self) -> Result<Handle, Failure> {
+        let (connection, handle, _) = rtnetlink::new_connection()
+            .map_err(|error| Failure::system("cannot open a netlink socket", &error))?;
+        tokio::spawn(connection);
+        Ok(handle)
+    }
+
+    /// Reads a whole list. It starts again if another program changes the list meanwhile, and
+    /// leaves out entries that cannot be decoded: those of other programs must not fail ours.
+    async fn dump<T, Entries: Stream<Item = Result<T, Error>>>(
+        &self,
+        what: &str,
+        request: impl Fn(Handle) -> Entries,
+    ) -> Result<Vec<T>, Failure> {
+        let mut attempts = 1;
+        loop {
+            let entries = request(self.connect()?)
+                .filter(|entry| ready(!entry.as_ref().is_err_and(is_undecodable)));
+            match entries.try_collect().await {
+                Err(Error::IncompleteDump) if attempts < DUMP_ATTEMPTS => attempts += 1,
+                result => return result.map_err(|e| failure(&format!("cannot list {what}"), &e)),
+            }
+        }
     }
 
     /// Reads everything that is relevant to this address.
@@ -148,27 +170,19 @@ impl Netlink {
     }
 
     pub(crate) async fn links(&self) -> Result<Vec<Link>, Failure> {
-        let mut request = self.handle.link().get();
         // Skip the statistics, which we do not use and which are most of the reply.
-        let no_counters = LinkAttribute::ExtMask(vec![LinkExtentMask::SkipStats]);
-        request.message_mut().attributes.push(no_counters);
-        let links: Vec<LinkMessage> = request
-            .execute()
-            .try_collect()
-            .await
-            .map_err(|e| failure("cannot list interfaces", &e))?;
+        let request = |handle: Handle| {
+            let all = handle.link().dump();
+            all.set_filter_mask(AddressFamily::Unspec, LinkExtMask::SkipStats).execute()
+        };
+        let links = self.dump("interfaces", request).await?;
         Ok(links.iter().map(read_link).collect())
     }
 
     /// All addresses of the same family as `ip`.
     pub(crate) async fn addresses(&self, ip: IpAddr) -> Result<Vec<AssignedAddress>, Failure> {
-        let mut request = self.handle.address().get();
-        request.message_mut().header.family = family(ip);
-        let addresses: Vec<AddressMessage> = request
-            .execute()
-            .try_collect()
-            .await
-            .map_err(|e| failure("cannot list addresses", &e))?;
+        let request = |handle: Handle| handle.address().dump().match_family(family(ip)).execute();
+        let addresses = self.dump("addresses", request).await?;
         Ok(addresses.iter().filter_map(read_address).collect())
     }
 
@@ -179,16 +193,8 @@ impl Netlink {
     }
 
     async fn routes(&self, family: AddressFamily) -> Result<Vec<Route>, Failure> {
-        let mut request = RouteMessage::default();
-        request.header.address_family = family;
-        let routes: Vec<RouteMessage> = self
-            .handle
-            .route()
-            .get(request)
-            .execute()
-            .try_collect()
-            .await
-            .map_err(|error| failure("cannot list routes", &error))?;
+        let request = |handle: Handle| handle.route().dump().match_family(family).execute();
+        let routes = self.dump("routes", request).await?;
         Ok(routes.iter().filter_map(read_route).collect())
     }
 
@@ -201,18 +207,18 @@ impl Netlink {
         prefix: u8,
         yields: bool,
     ) -> Result<(), Failure> {
-        let mut request = self.handle.address().add(index, ip, prefix).replace();
+        let mut request = self.connect()?.address().replace_ip(index, ip, prefix);
         if ip.is_ipv6() {
             let message = request.message_mut();
-            message.header.flags |= AddressHeaderFlags::Nodad;
-            message.attributes.push(AddressAttribute::Flags(AddressFlags::Nodad));
+            message.header.flags |= AddressHeaderFlags::NoDad;
+            message.attributes.push(AddressAttribute::Flags(AddressFlags::NoDad));
             if yields {
-                let mut lifetimes = CacheInfo::default();
+                let mut lifetimes = AddressCacheInfo::default();
                 lifetimes.ifa_valid = u32::MAX;
                 message.attributes.push(AddressAttribute::CacheInfo(lifetimes));
             }
         } else if yields {
-            let flags = AddressAttribute::Flags(AddressFlags::Noprefixroute);
+            let flags = AddressAttribute::Flags(AddressFlags::NoPrefixRoute);
             request.message_mut().attributes.push(flags);
         }
         request
@@ -230,7 +236,7 @@ impl Netlink {
         message.header.prefix_len = held.prefix;
         message.attributes.push(AddressAttribute::Local(held.ip));
         message.attributes.push(AddressAttribute::Address(held.peer.unwrap_or(held.ip)));
-        match self.handle.address().del(message).execute().await {
+        match self.connect()?.address().del(message).execute().await {
             Err(error) if !is_absent(&error) => {
                 Err(failure(&format!("cannot remove {}/{}", held.ip, held.prefix), &error))
             }
@@ -254,7 +260,7 @@ fn read_link(message: &LinkMessage) -> Link {
         carrier_changes: 0,
         mac: None,
         has_neighbours: message.header.link_layer_type == LinkLayerType::Ether
-            && !flags.contains(LinkFlags::Noarp),
+            && !flags.contains(LinkFlags::NoArp),
         loopback: flags.contains(LinkFlags::Loopback),
     };
     for attribute in &message.attributes {
@@ -291,10 +297,10 @@ fn read_address(message: &AddressMessage) -> Option<AssignedAddress> {
     }
     // On point-to-point links `Address` is the other end.
     let ip = local.or(address)?;
-    let yields = if ip.is_ipv4() { AddressFlags::Noprefixroute } else { AddressFlags::Deprecated };
+    let yields = if ip.is_ipv4() { AddressFlags::NoPrefixRoute } else { AddressFlags::Deprecated };
     Some(AssignedAddress {
         peer: address.filter(|other| *other != ip),
-        refused: flags.contains(AddressFlags::Dadfailed),
+        refused: flags.contains(AddressFlags::DadFailed),
         secondary: ip.is_ipv4() && flags.contains(AddressFlags::Secondary),
         yields: flags.contains(yields),
         created,
@@ -326,6 +332,10 @@ fn read_route(message: &RouteMessage) -> Option<Route> {
     Some(Route { index: index?, destination, prefix: message.header.destination_prefix_length })
 }
 
+fn is_undecodable(error: &Error) -> bool {
+    matches!(error, Error::NetlinkProtoError(NetlinkProtoError::MalformedMessage { .. }))
+}
+
 /// The kernel has no such address, or no such interface any more.
 fn is_absent(error: &Error) -> bool {
     code(error).is_some_and(|code| code == -99 || code == -19)
@@ -333,7 +343,7 @@ fn is_absent(error: &Error) -> bool {
 
 fn code(error: &Error) -> Option<i32> {
     match error {
-        Error::NetlinkError(message) => Some(message.raw_code()),
+        Error::NetlinkError(message) => Some(message.code),
         _ => None,
     }
 }

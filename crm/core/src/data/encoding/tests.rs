@@ -102,7 +102,7 @@ fn older_version_reads_known_fields_and_skips_the_rest() {
 
 #[test]
 fn version_2_is_sent_only_its_own_fields() {
-    assert_eq!(write(&full(), 2), postcard::to_stdvec(&(300u64, 7u64)).expect("postcard"));
+    assert_eq!(write(&full(), 2), postcard::to_vec(&(300u64, 7u64)).expect("postcard"));
     let old: four::Stamp = read(&write(&full(), 2), false);
     assert_eq!(old, four::Stamp { epoch: 300, version: 7, ..four::Stamp::default() });
 }

@@ -385,7 +385,7 @@ pub(crate) fn memory_is_bounded(world: &mut World) {
         let Some(daemon) = &machine.daemon else { continue };
         let stored = machine.disk.durable();
         let history = stored.record.as_ref().map_or(0, |record| record.history.len());
-        let size = postcard::to_stdvec(stored).map_or(0, |bytes| bytes.len());
+        let size = postcard::to_vec(stored).map_or(0, |bytes| bytes.len());
         let limits = [
             ("writes under way", machine.disk.pending(), 64),
             ("ancestors in the record", history, HISTORY_MAX),
