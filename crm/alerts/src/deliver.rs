@@ -47,7 +47,7 @@ pub fn deliver(spec: &AlertSpec, alert: &Alert) -> Result<(), Undelivered> {
             let redactor = Redactor::new(secrets_of("command", line));
             let output = child::one_line(&redactor.redact(&std::mem::take(&mut finished.output)));
             let reason = format!("it failed: {}", finished.summary());
-            finished.succeeded().then_some(()).ok_or(Undelivered { reason, output })
+            finished.succeeded().ok_or(Undelivered { reason, output })
         }
         AlertTo::Mail(address) => {
             let program = std::env::var_os("CRM_SENDMAIL").unwrap_or("/usr/sbin/sendmail".into());
@@ -55,7 +55,7 @@ pub fn deliver(spec: &AlertSpec, alert: &Alert) -> Result<(), Undelivered> {
             command.args(["-t", "-oi"]);
             let finished = run(command, &mail(address, alert))?;
             let reason = format!("sendmail failed: {}", finished.summary());
-            finished.succeeded().then_some(()).ok_or(reason.into())
+            finished.succeeded().ok_or(reason.into())
         }
         AlertTo::Webhook(to) => Ok(post(to, &spec.hook, alert)?),
     }
@@ -64,7 +64,7 @@ pub fn deliver(spec: &AlertSpec, alert: &Alert) -> Result<(), Undelivered> {
 /// Whether the command line is the name of a program and nothing else.
 fn is_bare_script(line: &str) -> bool {
     let is_quoted = |quote: char| {
-        let inner = line.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote));
+        let inner = line.strip_circumfix(quote, quote);
         inner.is_some_and(|inner| !inner.contains(quote))
     };
     is_quoted('\'')

@@ -105,7 +105,7 @@ impl InteractiveChild {
         // Before Linux 5.3 there is no pidfd, so the exit is polled.
         let most = if self.pidfd.is_some() { remaining } else { remaining.min(POLL_EVERY) };
         // A closed pipe is always ready, so then only the exit is awaited.
-        let output = Some(self.output.as_fd()).filter(|_| !self.is_closed);
+        let output = (!self.is_closed).then_some(self.output.as_fd());
         let watched = output.into_iter().chain(self.pidfd.as_ref().map(AsFd::as_fd));
         let mut events: Vec<_> = watched.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         match poll(&mut events, poll_timeout(most)) {

@@ -144,7 +144,7 @@ impl Mount {
     /// The directories that make up an overlay. The overlay keeps their filesystems alive after an
     /// unmount.
     pub fn layers(&self) -> impl Iterator<Item = &Path> {
-        let options = Some(self.superblock.as_str()).filter(|_| self.kind == "overlay");
+        let options = (self.kind == "overlay").then_some(self.superblock.as_str());
         let options = options.unwrap_or_default().split(',');
         let values = options.filter_map(|option| {
             ["lowerdir=", "lowerdir+=", "upperdir="]

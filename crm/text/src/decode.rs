@@ -88,9 +88,9 @@ fn utf16(bytes: &[u8]) -> Option<(Order, &[u8])> {
     }
     let beginning = bytes.get(..bytes.len().min(SAMPLE_BYTES)).unwrap_or_default();
     let (mut even, mut odd) = (0, 0);
-    for pair in beginning.chunks_exact(2) {
-        even += usize::from(pair.first() == Some(&0));
-        odd += usize::from(pair.last() == Some(&0));
+    for &[first, second] in beginning.as_chunks().0 {
+        even += usize::from(first == 0);
+        odd += usize::from(second == 0);
     }
     match beginning.len() / 2 {
         pairs if pairs >= 2 && even == 0 && odd == pairs => Some((Order::Little, bytes)),

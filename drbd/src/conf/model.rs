@@ -223,7 +223,7 @@ impl Address {
         };
         let text = words.concat();
         let (ip, port) = text.rsplit_once(':')?;
-        let ip = ip.strip_prefix('[').and_then(|ip| ip.strip_suffix(']')).unwrap_or(ip);
+        let ip = ip.strip_circumfix('[', ']').unwrap_or(ip);
         let (ip, scope) = ip.split_once('%').map_or((ip, None), |(ip, scope)| (ip, Some(scope)));
         let ip: IpAddr = ip.parse().ok()?;
         let scope = match scope {

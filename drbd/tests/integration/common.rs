@@ -46,7 +46,7 @@ pub(crate) fn calls(name: &str) -> Vec<Call> {
             let (command, output) = (command.to_owned(), String::new());
             calls.push(Call { command, output, code: -1 });
         } else if let Some(call) = calls.last_mut() {
-            match line.strip_prefix("[rc=").and_then(|rest| rest.strip_suffix(']')) {
+            match line.strip_circumfix("[rc=", ']') {
                 Some(code) => call.code = code.parse().expect("a number"),
                 None => call.output.push_str(&format!("{line}\n")),
             }

@@ -128,7 +128,7 @@ impl Page {
 
 impl Readiness for Page {
     fn address(&self) -> Option<&str> {
-        Some(self.address.as_str()).filter(|_| !self.is_default)
+        (!self.is_default).then_some(self.address.as_str())
     }
 
     fn check_ready(&self, server: &ServerProcesses<'_>, deadline: Deadline) -> Result<(), String> {

@@ -82,7 +82,7 @@ fn recorded(lab: &Laboratory, count: usize) -> Vec<Heard> {
 
 fn bytes(hex: &str) -> Vec<u8> {
     let digits: Vec<u8> = hex.chars().filter_map(|c| c.to_digit(16)).map(|d| d as u8).collect();
-    digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect()
+    digits.as_chunks::<2>().0.iter().map(|pair| pair[0] << 4 | pair[1]).collect()
 }
 
 /// The node's own keys, as whoever stole the file would have them.

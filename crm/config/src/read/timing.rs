@@ -57,7 +57,7 @@ impl Reader<'_> {
             }
         }
         if free(heartbeat::KEEPALIVE) {
-            let warned = Some(timing.warntime).filter(|_| !free(heartbeat::WARNTIME));
+            let warned = (!free(heartbeat::WARNTIME)).then_some(timing.warntime);
             refused |= warned.unwrap_or(timing.deadtime).min(timing.deadtime) <= timing.keepalive;
             // Adjust the times only where earlier releases refused the text or warned, so that all
             // other texts keep their meaning.

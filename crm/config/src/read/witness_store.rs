@@ -149,7 +149,7 @@ fn url_fault(url: &str, has_path: bool) -> Option<&'static str> {
     let is_plain = |word: &str| {
         !word.is_empty() && word.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
     };
-    let ipv6 = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let ipv6 = host.strip_circumfix('[', ']');
     let is_segment = |segment: &str| is_plain(segment) && !matches!(segment, "." | "..");
     if authority.contains('@') {
         Some("credentials belong in the file that `credentials_file` names, not in the URL")

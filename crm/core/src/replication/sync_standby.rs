@@ -110,7 +110,7 @@ pub(crate) fn settle(
     let caught_up = stream.caught_up == Some(known.since) || !Rule::SyncAwaitsCatchUp.holds();
     match known.standing {
         SyncState::Near => {
-            Some(known).filter(|_| stream.near != Some(false) && !stream.missing && !refuted)
+            (stream.near != Some(false) && !stream.missing && !refuted).then_some(known)
         }
         _ if (away || stream.missing) && (sync == SyncMode::On || replaced) => None,
         SyncState::Joining if caught_up && confirmed && !away => {

@@ -217,7 +217,7 @@ async fn run(
         parts.links.bind_unconfigured(now, &unconfigured);
     }
     let mut daemon = Daemon::new(node, checked.id, checked.incarnation, parts, unconfigured);
-    daemon.joins_as = Some(checked.own_name).filter(|_| !founded);
+    daemon.joins_as = (!founded).then_some(checked.own_name);
     let ended = daemon.run(&mut inbox).await;
     // Only wait when leaving. Otherwise the next daemon must start at once, and it sends the rest.
     if ended.is_ok() && daemon.shutdown == Some(Shutdown::Leave) {

@@ -109,7 +109,7 @@ impl Keyring {
         self.unanswered.set(unanswered.wrapping_add(1));
         match self.others.get(&NodeId::new(WITNESS)) {
             Some(theirs) if unanswered < UNANSWERED_MAX => Some(theirs.last_key),
-            _ => Some(own).filter(|_| unanswered.is_multiple_of(2)),
+            _ => unanswered.is_multiple_of(2).then_some(own),
         }
     }
 

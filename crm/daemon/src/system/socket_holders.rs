@@ -7,7 +7,7 @@ pub(crate) fn sockets_of(pid: i32) -> SortedSet<u32> {
     let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let inodes = descriptors.filter_map(|descriptor| {
         let target = std::fs::read_link(descriptor.path()).ok()?;
-        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+        target.to_str()?.strip_circumfix("socket:[", ']')?.parse().ok()
     });
     inodes.collect()
 }

@@ -12,7 +12,7 @@ pub(super) fn location(words: &mut Words<'_>) -> Option<Element> {
         let members: Vec<&str> =
             std::iter::from_fn(|| words.word().filter(|word| *word != "}")).collect();
         location.children = sets(&members, "role", &location);
-    } else if let Some(pattern) = resource.strip_prefix('/').and_then(|it| it.strip_suffix('/')) {
+    } else if let Some(pattern) = resource.strip_circumfix('/', '/') {
         location.set("rsc-pattern", pattern);
     } else {
         location.set("rsc", resource);

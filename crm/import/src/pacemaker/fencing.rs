@@ -319,7 +319,7 @@ fn outlets(cib: &Cib<'_>, stonith: &mut Stonith<'_>, node: usize) -> Vec<Device>
         notes.push(at.changed(format!("every node may use it against `{name}`, also those that Pacemaker's constraints excluded")));
     }
     // A BMC needs no name of its machine.
-    let by_name = Some(name).filter(|_| stonith.kind != DeviceKind::Bmc);
+    let by_name = (stonith.kind != DeviceKind::Bmc).then_some(name);
     let plugs = stonith
         .fixed_plug
         .or(stonith.aliases[node])

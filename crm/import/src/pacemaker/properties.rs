@@ -43,7 +43,7 @@ fn quorum_policy(cib: &Cib<'_>) -> Option<Finding> {
     let word = policy.map_or("stop".to_owned(), |pair| pair.value.to_lowercase());
     let (at, is_pair) = (policy.map(|pair| pair.at()), cib.nodes.len() <= 2);
     Some(match (word.as_str(), unfenced) {
-        ("stop", Some(unfenced)) if cib.nodes.len() > 1 => at.or(Some(unfenced).filter(|_| !is_pair))?.changed(
+        ("stop", Some(unfenced)) if cib.nodes.len() > 1 => at.or((!is_pair).then_some(unfenced))?.changed(
             "Pacemaker stops everything on a node without a quorum. Without fencing, such a node now keeps its groups while the others start the stateless ones too, so an address can be on two nodes: add fencing devices or watchdogs",
         ),
         ("stop" | "ignore", _) if is_pair => {

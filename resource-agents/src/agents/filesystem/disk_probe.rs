@@ -86,7 +86,7 @@ pub(super) fn announce(call: &Call, spec: &MountSpec, mount: &Mount) -> bool {
 
 /// A DRBD Secondary is never opened, because that can keep its peer from being promoted.
 pub(super) fn check_unmounted(call: &Call, spec: &MountSpec, device: PathBuf) -> Outcome {
-    let number = Some(&device).filter(|_| spec.source.is_block_device());
+    let number = spec.source.is_block_device().then_some(&device);
     if number.and_then(|it| source::device_number(it)).is_none_or(block_devices::is_on_drbd) {
         return Ok(());
     }

@@ -128,7 +128,7 @@ fn standby_reboots_after_its_mark(scene: &mut Scene) {
     scene.pause(owner, false);
     let refusal = scene.pair.wait("waiting for the handshake", |pair| {
         let has_refused = pair.nodes[owner].console().contains("drbd0: I shall become SyncTarget");
-        has_refused.then_some(()).ok_or_else(String::new)
+        has_refused.ok_or_else(String::new)
     });
     refusal.unwrap();
     scene.run(standby, "touch /run/go");

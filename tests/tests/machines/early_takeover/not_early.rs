@@ -17,7 +17,7 @@ impl Scene {
             let text = pair.until(standby, "crm status --json; true").unwrap();
             let status: Value = serde_json::from_str(&text).map_err(|_| text)?;
             let silence = status["nodes"][owner]["silent_for"].as_u64();
-            (silence > Some(8_000_000)).then_some(()).ok_or(status["nodes"].to_string())
+            (silence > Some(8_000_000)).ok_or(status["nodes"].to_string())
         });
         silent.unwrap();
         assert!(!self.was_early(), "{what}: the standby took over early");

@@ -45,7 +45,7 @@ fn side(text: &str) -> Result<Side, Failure> {
     let parts = || {
         let (node, rest) = text.split_once('=')?;
         let (ip, disk) = rest.rsplit_once(":/")?;
-        let ip = ip.strip_prefix('[').and_then(|ip| ip.strip_suffix(']')).unwrap_or(ip);
+        let ip = ip.strip_circumfix('[', ']').unwrap_or(ip);
         Some(Side { node: node.to_owned(), ip: ip.parse().ok()?, disk: format!("/{disk}") })
     };
     parts().ok_or_else(|| {

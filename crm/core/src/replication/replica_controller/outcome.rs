@@ -147,7 +147,7 @@ impl ReplicaController {
             self.answer(result);
         } else if orders.phase == GroupPhase::Running {
             let works = self.server() == Server::Primary && self.rollback.is_none();
-            self.unreported = Some(result).filter(|_| self.silence.is_some() && !call.cancelled);
+            self.unreported = (self.silence.is_some() && !call.cancelled).then_some(result);
             if !works || !call.cancelled {
                 self.outputs.push_back(ControllerOutput::Observed { began: call.began, works });
             }

@@ -173,7 +173,7 @@ fn steps(cib: &Cib, cluster: &Cluster, folder: &Path) -> Vec<(String, Places, Pl
             }
             let theirs;
             (state, theirs) = simulate(cib, &state, &arguments, folder);
-            let ours = settle(cluster, &mut grants, Some(fault).filter(|_| !is_over));
+            let ours = settle(cluster, &mut grants, (!is_over).then_some(fault));
             steps.push((
                 format!("{} {fault:?}", if is_over { "after" } else { "with" }),
                 theirs,

@@ -154,13 +154,13 @@ fn read_transactions(
         match kind {
             START_ENCRYPTION => return Err(io::Error::other("the binary log is encrypted")),
             GTID_LIST => {
-                let entries = body.get(4..).unwrap_or_default().chunks_exact(16);
-                let gtid = |it| Gtid {
+                let (entries, _) = body.get(4..).unwrap_or_default().as_chunks();
+                let gtid = |it: &[u8; 16]| Gtid {
                     domain: number(it, 0, 4),
                     server: number(it, 4, 4),
                     sequence: number(it, 8, 8),
                 };
-                before.extend(entries.map(gtid));
+                before.extend(entries.iter().map(gtid));
             }
             GTID => {
                 let gtid = Gtid {

@@ -92,7 +92,7 @@ pub(crate) fn save_queue(
     let timeline_of = |name: &str| u32::from_str_radix(name.get(..8)?, 16).ok();
     // A rewind or a replay begins at the last checkpoint before the fork.
     let fork = source.forks.iter().find(|(timeline, _)| *timeline == own).map(|(_, at)| *at);
-    let needed_from = Some(control.redo).filter(|_| fork > Some(control.checkpoint));
+    let needed_from = (fork > Some(control.checkpoint)).then_some(control.redo);
     let names = files::names(&instance.datadir.join("pg_wal"));
     for name in names.iter().filter_map(|name| name.to_str()) {
         match segments.parse(name) {

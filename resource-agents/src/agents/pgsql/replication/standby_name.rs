@@ -32,7 +32,7 @@ pub(crate) fn settings(
     primary: &Peer,
 ) -> [(&'static str, String); 2] {
     let own = &call.context.node;
-    let stored = Some(own.as_str()).filter(|_| arguments(call).is_empty());
+    let stored = arguments(call).is_empty().then_some(own.as_str());
     // The worker that copies logical slots needs a database. A sender that is told to end ignores `wal_sender_timeout`
     // while it writes its last message, and a checkpoint may be waiting for its slot.
     let (database, timeout) = (&instance.database, sender_timeout(instance));
