@@ -492,11 +492,11 @@ pub fn crm_program() -> PathBuf {
         return given.into();
     }
     let me = std::env::current_exe().expect("this test's own path");
-    // Tests lie one directory deeper than programs.
+    // Programs lie in the directory of the profile, and tests somewhere below its `build`.
     let target = me
         .ancestors()
         .skip(1)
-        .find(|directory| !directory.ends_with("deps"))
+        .find(|directory| directory.join("build").is_dir())
         .map(Path::to_path_buf)
         .expect("the target directory");
     // `tests/run` has built it, and another build may hold cargo's lock for minutes.
