@@ -18,7 +18,7 @@ licences() {
     if ! command -v cargo-deny >/dev/null; then
         # conda-forge's build saves three minutes of compiling.
         { command -v micromamba >/dev/null && micromamba create -q -y -p "$tool" -c conda-forge cargo-deny; } >&2 ||
-            cargo install --quiet --locked --version 0.20.2 --root "$tool" cargo-deny
+            cargo install --quiet --locked --version 0.22.3 --root "$tool" cargo-deny
     fi
     cargo deny --all-features check bans licenses sources
 }
