@@ -284,6 +284,12 @@ impl Watch {
         self.notices.outages.of(group).last().filter(|last| last.ended.is_none() && !last.stopped)
     }
 
+    /// The status may still show an outage whose end the history already has.
+    fn has_just_recovered(&self, group: &GroupId) -> bool {
+        let ended = self.notices.outages.of(group).last().and_then(|last| last.ended_number);
+        ended.is_some_and(|end| Duration::from_micros(self.now.saturating_sub(end)) < OUTAGE_MIN)
+    }
+
     fn note_changes(&mut self, present: &SortedMap<String, Alert>, status: &Status) {
         let new = present.keys().filter(|name| self.marks.open(name).is_none());
         let new = new.map(|name| marks::began(name));
@@ -344,6 +350,7 @@ impl Watch {
                 _ if self.unreported(&group).next().is_some() => 0,
                 Some(outage) if self.deserves_alert(outage, self.now) => 0,
                 Some(outage) if planned_moves::is_planned(outage) => return false,
+                None if self.has_just_recovered(&group) => return false,
                 _ => OUTAGE_MIN.as_micros() as u64,
             },
             None => RISK_HOLD + NEXT_NODE_HOLD * rank as u64,

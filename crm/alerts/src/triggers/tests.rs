@@ -193,6 +193,22 @@ fn a_planned_move_pages_only_if_it_exceeds_its_prediction_or_fails() {
 }
 
 #[test]
+fn a_status_from_before_the_end_of_a_planned_move_pages_only_if_it_lasts() {
+    let mut cluster = Cluster::with(&["db"]);
+    let change = GrantChange::Assigned { to: "beta".into() };
+    let (motive, reason) = (MoveMotive::OperatorMove, String::new());
+    cluster.log("alpha", EventData::Decided { group: "db".into(), change, motive, reason });
+    cluster.log("gamma", EventData::GroupStopping { group: "db".into() });
+    cluster.snapshot.status.groups[0].phase = GroupPhase::Stopping;
+    assert_eq!(cluster.pass(3), [""; 0]);
+
+    cluster.runs(0, "beta");
+    cluster.snapshot.status.groups[0].phase = GroupPhase::Starting;
+    assert_eq!(cluster.pass(1), [""; 0]);
+    assert_eq!(cluster.pass(1), ["alpha down down/db"]);
+}
+
+#[test]
 fn an_alert_is_sent_again_once_only_an_operator_can_end_the_outage() {
     let mut cluster = Cluster::with(&["web"]);
     cluster.snapshot.status.nodes[2].state = NodeState::Lost;
