@@ -209,7 +209,7 @@ mod inside {
         good.run("stop").ok();
         good.run("status").code(7);
 
-        unit("bad").run("start").code(1).because("found `failed` (exit-code)");
+        unit("bad").run("start").code(1).because("systemd reports `failed` (exit-code)");
         unit("bad").run("status").code(7).because("is failed (exit-code)");
         unit("bad").run("stop").ok();
         // systemd reports the start as done, and the exit only a moment later.
