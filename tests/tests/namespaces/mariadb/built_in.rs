@@ -96,7 +96,7 @@ fn i8_a_copy_under_load_has_every_kind_of_table_and_leaves_other_files_alone() {
 fn i8_maintenance_on_a_replica_costs_nothing_but_a_write_of_its_own_is_kept_aside() {
     for settings in ["", "gtid_strict_mode=1\nlog_slave_updates=1\n"] {
         let pair = Pair::serving(ASYNCHRONOUS, settings);
-        let server = pids(&pair.lab, "beta", "mariadbd");
+        let server = pair.server_pid("beta");
         let maintenance = "FLUSH PRIVILEGES; FLUSH SLOW LOGS; ANALYZE TABLE orders; \
             CREATE TEMPORARY TABLE scratch (n INT)";
         for _ in 0..2 {
@@ -104,7 +104,7 @@ fn i8_maintenance_on_a_replica_costs_nothing_but_a_write_of_its_own_is_kept_asid
             pair.ask_node("beta", maintenance).expect("maintenance");
         }
         pair.lab.node("alpha").crm(&["migrate", "db", "beta", "--safe"]);
-        assert_eq!(pids(&pair.lab, "beta", "mariadbd"), server);
+        assert_eq!(pair.server_pid("beta"), server);
         pair.wait_standby("alpha");
         pair.switch_over("alpha", "beta");
         assert!(!pair.lab.logs().contains("new copy from beta"), "{}", pair.lab.logs());
@@ -196,11 +196,11 @@ fn i8_a_primary_that_was_shut_down_by_hand_keeps_its_role_if_the_replica_lacks_i
     pair.wait_status("no problems");
     pair.lab.node("beta").script(DROP_REPLICATION);
     assert_eq!(pair.order(), None);
-    let server = pids(&pair.lab, "alpha", "mariadbd");
-    pair.lab.node("alpha").run("kill", &[&server[0]]);
+    let server = pair.server_pid("alpha");
+    pair.lab.node("alpha").run("kill", &[&server]);
     pair.lab.wait("it runs again", LIMIT, |lab| {
         assert!(!holds(lab.node("beta"), WEB), "{}", lab.logs());
-        pids(lab, "alpha", "mariadbd") != server
+        !pids(lab, "alpha", "mariadbd").contains(&server)
             && pair
                 .ask_node("alpha", "SELECT @@read_only")
                 .is_some_and(|it| it == "0" || it == "OFF")

@@ -4,7 +4,7 @@ mod built_in;
 mod certificate;
 mod ocf_name;
 
-use super::support::{Agent, HEARTBEAT, TWO, WEB, holds, patient, pids, say, wait_whole};
+use super::support::{Agent, HEARTBEAT, TWO, WEB, holds, patient, say, wait_whole};
 use crm_collections::SortedSet;
 use crm_core::data::replication::CopyReport;
 use crm_tests::namespaces::{Laboratory, Options};
@@ -109,6 +109,13 @@ impl Pair {
         answer(command, &["-S", "/run/lock/mysqld/socket"], statement)
     }
 
+    /// The oldest `mariadbd`, because the agent also runs that program to read the options.
+    fn server_pid(&self, node: &str) -> String {
+        let oldest = self.lab.node(node).run("pgrep", &["-o", "-x", "mariadbd"]).stdout;
+        assert!(!oldest.is_empty(), "no server runs on {node}");
+        oldest.trim().to_owned()
+    }
+
     /// Tries one new order. Returns the node that acknowledged it.
     fn order(&self) -> Option<String> {
         let number = self.orders.borrow().len();
@@ -192,7 +199,7 @@ impl Pair {
     }
 
     fn crash(&self, node: &str) {
-        self.lab.node(node).run("kill", &["-9", &pids(&self.lab, node, "mariadbd")[0]]);
+        self.lab.node(node).run("kill", &["-9", &self.server_pid(node)]);
     }
 
     fn boot(&mut self, node: &str) {

@@ -1,7 +1,7 @@
 //! A service with the name and the parameters of the OCF agent, which takes no copy by itself.
 
 use super::{AT, COPY_GRANT, LIMIT, Pair, shell};
-use crate::support::{Agent, TWO, pids};
+use crate::support::{Agent, TWO};
 use crm_core::data::replication::Server;
 use crm_core::data::status::NodeState;
 use crm_tests::namespaces::Options;
@@ -186,10 +186,10 @@ fn a_running_pair_is_taken_over_without_a_restart_of_its_primary() {
     pair.lab.wait("both have the order", LIMIT, |_| !pair.orders_on("beta").is_empty());
     pair.lab.wait("the primary is seen", LIMIT, |_| pair.copy("alpha").server == Server::Primary);
 
-    let server = pids(&pair.lab, "alpha", "mariadbd");
+    let server = pair.server_pid("alpha");
     pair.lab.node("alpha").crm(&["service", "init", "db"]);
     pair.wait_standby("beta");
-    assert_eq!(pids(&pair.lab, "alpha", "mariadbd"), server);
+    assert_eq!(pair.server_pid("alpha"), server);
     assert_eq!(pair.orders_on("alpha"), pair.orders_on("beta"));
 }
 
