@@ -16,7 +16,7 @@ cd /run/lock/days || exit
     done
 } &
 
-until sh -c 'echo $$ >pid; cd /; exec crmd'; do sleep 0.1; done
+until sh -c 'echo $$ >pid; cd /; exec crmd' </dev/null; do sleep 0.1; done
 : >ended
-sh -c "$1"
+sh -c "$1" </dev/null
 echo halted >halted

@@ -19,9 +19,11 @@ pub(super) const REBOOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Starts the daemon of a machine that has booted. `wrapper` is a command that runs its init.
 pub fn start_daemon(site: &mut impl Site, node: usize, wrapper: &str, log: &str) {
     let (init, shutdown) = (quoted(include_str!("init.sh")), quoted(&site.shutdown_script()));
+    // A pipe that nobody has open drops what is written to it. As the standard input of init, the
+    // button is open before this script returns.
     let script = format!(
         "mkdir -p {FOLDER} && mkfifo {FOLDER}/button && \
-         setsid -f {wrapper} sh -c {init} init {shutdown} >>{log} 2>&1 </dev/null"
+         setsid -f {wrapper} sh -c {init} init {shutdown} >>{log} 2>&1 <>{FOLDER}/button"
     );
     site.run(node, &script);
 }
