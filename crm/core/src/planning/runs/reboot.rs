@@ -259,7 +259,7 @@ fn is_down(scene: Scene<'_>, next: &Record, id: &GroupId) -> bool {
     state.is_some_and(|state| state.phase.is_stopped() || state.phase == GroupPhase::Starting)
 }
 
-/// A failure, or an operator's command, that ends the run in any step.
+/// A failure, or an operator's command, that ends the run.
 fn interruption(scene: Scene<'_>, next: &Record, run: &RebootRun) -> Option<String> {
     let intents = &next.intents;
     if intents.maintenance.is_some() || !intents.maintained.is_empty() || intents.cluster_stopped {
@@ -275,6 +275,13 @@ fn interruption(scene: Scene<'_>, next: &Record, run: &RebootRun) -> Option<Stri
             return Some(format!("{node} is no longer online"));
         }
     }
+    // The groups of a node that shuts down need the others, unless one is about to go down.
+    if matches!(run.step, RebootStep::AwaitingRedundancy | RebootStep::Moving)
+        && let Some(node) = intents.leaving.iter().find(|node| run.node() != Some(node))
+    {
+        return Some(format!("{node} is shutting down"));
+    }
+
     // Only a failure that the current record does not have yet ends the run.
     let recorded = &scene.view.record()?.failures;
     for (id, nodes) in next.failures.iter().filter(|(id, _)| run.groups.contains(*id)) {
