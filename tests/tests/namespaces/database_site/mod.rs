@@ -125,8 +125,9 @@ impl<D: Database> Site for DatabaseSite<D> {
     }
 
     fn power_on(&mut self, node: usize) {
-        // A fencing in the middle of this would leave a machine without its disk.
-        self.lab().set_fencing(FenceMode::Slow(Duration::from_secs(2)));
+        // A fencing in the middle of this would leave a machine without its disk. It is refused,
+        // because a delayed one would hit a node that already serves again.
+        self.lab().set_fencing(FenceMode::Fails);
         self.database.power_on(NAMES[node]);
         let id = "cd /proc/sys/kernel/random; cat uuid >/run/lock/id";
         shell(self.lab(), NAMES[node], &format!("{id}; mount --bind /run/lock/id boot_id"));
