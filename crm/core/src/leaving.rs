@@ -218,7 +218,7 @@ impl Leaving {
             record.intents.leaving.contains(&view.env.id) && !bound && !is_proposing
         });
 
-        if agreed && !self.awaits_ledger(view) {
+        if agreed && !self.awaits_ledger(view, local) {
             out.push(Effect::StepDown);
             if view.coordinating().is_some() {
                 let peers = view.members.versions().iter().filter(|(name, minor)| {
@@ -230,13 +230,18 @@ impl Leaving {
         }
     }
 
-    /// If this node's promotion has not taken effect, its last report lets the role go back to the
-    /// former primary. That report is awaited for a moment.
-    fn awaits_ledger(&mut self, view: View<'_>) -> bool {
+    /// The coordinator needs a last report of a primary, and would otherwise wait until this node
+    /// counts as lost. If the promotion has not taken effect, that report lets the role go back to
+    /// the former primary. It is awaited for a moment.
+    fn awaits_ledger(&mut self, view: View<'_>, local: &LocalGroups) -> bool {
         let (me, now) = (&view.env.id, view.env.now);
-        let mut ledgers = view.applied().into_iter().flat_map(|it| it.record.ledgers.values());
-        ledgers.any(|ledger| ledger.primary == *me && ledger.former.is_some())
-            && now.since(*self.agreed_since.get_or_insert(now)) < view.env.timing.deadtime
+        let mut ledgers = view.applied().into_iter().flat_map(|it| &it.record.ledgers);
+        let is_awaited = ledgers.any(|(service, ledger)| {
+            let copy = local.report().copies.get(service);
+            let is_outdated = copy.is_some_and(|copy| Some(copy.under) < ledger.vacant);
+            ledger.primary == *me && (ledger.former.is_some() || is_outdated)
+        });
+        is_awaited && now.since(*self.agreed_since.get_or_insert(now)) < view.env.timing.deadtime
     }
 
     /// R47: the time for which the coordinator keeps a group here does not count against its stop.

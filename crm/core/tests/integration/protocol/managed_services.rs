@@ -2,12 +2,12 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, logged, once, settled, until};
-use crm_core::Input;
 use crm_core::data::command::{Command, ServiceStep};
 use crm_core::data::replication::{Ledger, SyncState};
 use crm_core::model::SERVER;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
+use crm_core::{Input, Shutdown};
 
 const PAIR: &str = "device a b c | db@a,c:sync=on";
 
@@ -92,6 +92,20 @@ fn the_primary_leaves_a_node_in_standby() {
     lab.run(Span::secs(2));
     assert_eq!(lab.primaries("db"), ["c"]);
     once(&lab);
+}
+
+#[test]
+fn the_successor_of_a_primary_that_shuts_down_does_not_wait_for_the_dead_time() {
+    for sync in ["off", "on"] {
+        let mut lab = served(&format!("device a b | db@a,b:sync={sync}"));
+        lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave });
+        until(&mut lab, |lab| ledger(lab).vacant.is_some());
+
+        let outage = until(&mut lab, |lab| lab.primaries("db") == ["b"]);
+        assert!(outage < Span::millis(200), "{outage} with sync={sync}\n{:#?}", lab.log);
+        assert_eq!(logged(&lab, "left in order"), 1);
+        once(&lab);
+    }
 }
 
 #[test]
