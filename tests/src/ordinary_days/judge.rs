@@ -162,6 +162,11 @@ impl Judge {
                 self.nodes[node].is_joining = true;
             }
             Event::Joined => {
+                // A peer that is shutting down hands its vote to this node.
+                let is_new = self.nodes[node].is_joining;
+                let peer = &mut self.nodes[1 - node];
+                peer.may_be_outdated |= is_new && peer.power != Power::On;
+
                 let own = &mut self.nodes[node];
                 own.is_joining = false;
                 own.has_left = own.power == Power::Leaving;

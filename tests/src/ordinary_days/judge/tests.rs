@@ -112,6 +112,20 @@ fn after_a_shutdown_of_the_site_nothing_is_excused_once_both_nodes_are_on() {
 }
 
 #[test]
+fn a_node_that_joins_during_the_shutdown_of_its_peer_goes_on_without_it() {
+    let is_alpha_outdated = |of_beta| {
+        let story = Story::new().then(BETA, SHUTDOWN).then(ALPHA, &[Event::ShutdownBegan]);
+        let story = story.then(BETA, of_beta).then(ALPHA, &[Event::Halted]).then(BETA, SHUTDOWN);
+        match story.then(ALPHA, &[Event::Booted]).after(60) {
+            Verdict::Excusable(ALPHA, excuses) => excuses.contains(&Excuse::BootedAlone),
+            other => panic!("{other:?}"),
+        }
+    };
+    assert!(!is_alpha_outdated(&[Event::Booted]));
+    assert!(is_alpha_outdated(RETURN));
+}
+
+#[test]
 fn a_replica_that_goes_into_standby_misses_the_end_of_the_primarys_shutdown() {
     let story = Story::new().then(ALPHA, &[Event::ShutdownBegan]).then(BETA, &[Event::Standby]);
     let story = story.then(ALPHA, &[Event::Halted]).then(BETA, &[Event::Online]);
