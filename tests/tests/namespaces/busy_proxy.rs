@@ -32,13 +32,14 @@ fn pair(proxy: Proxy, drain: &str) -> Laboratory {
     issue_certificate(&lab.directory, "1 year");
     let at = lab.directory.display().to_string();
     let (command, settings) = match proxy {
+        // If two threads of HAProxy 2.6 compete for its last connection, one can stop accepting.
         Proxy::Haproxy => (
             "/usr/sbin/haproxy -db -f",
             format!(
                 "global\n maxconn 10\ndefaults\n mode http\n timeout connect 9s\n \
-                 timeout client 9m\n timeout server 9m\nlisten site\n bind :80\n \
+                 timeout client 9m\n timeout server 9m\nlisten site\n bind :80 thread 1\n \
                  bind :443 ssl crt {at}/server.pem alpn h2\n server web 127.0.0.1:8000\n\
-                 frontend health\n bind 127.0.0.1:8404\n monitor-uri /health\n"
+                 frontend health\n bind 127.0.0.1:8404 thread 1\n monitor-uri /health\n"
             ),
         ),
         // A request takes two connections, and the listeners and the master's channel take four.
