@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 /// An answer that has paused for this long is taken to be complete.
 const ANSWER_ENDS: Duration = Duration::from_millis(1200);
-/// The same limit for an answer that was seen to come in one piece.
+/// The same limit for a connection whose client was seen to ask again.
 const WHOLE_ANSWER_ENDS: Duration = Duration::from_millis(200);
 /// A new connection gets this long to send its first request.
 const FIRST_REQUEST: Duration = Duration::from_secs(6);
@@ -58,7 +58,7 @@ struct Connection {
 enum Pattern {
     #[default]
     Unknown,
-    /// The client has sent a short request, and the answer has come in one piece, if at all.
+    /// The client has sent a further short request, and no answer has come in several pieces.
     Exchange,
     /// An upload, or an answer in several pieces.
     Stream,
@@ -212,9 +212,11 @@ impl Connection {
         let was_asked = received > 0 || self.traffic.awaits_answer() || self.awaits_backend;
         // The head and the body of one answer may be written a moment apart.
         let goes_on = has_sent && !was_asked && self.traffic.since_sent > WHOLE_ANSWER_ENDS / 4;
+        // A pause does not show that an answer is complete. The client's next request does.
+        let asks_again = received > 0 && self.traffic.segments_sent > 0;
         match self.pattern {
             _ if received > 2 || goes_on => Pattern::Stream,
-            Pattern::Unknown if was_asked => Pattern::Exchange,
+            Pattern::Unknown if asks_again => Pattern::Exchange,
             pattern => pattern,
         }
     }
@@ -375,8 +377,11 @@ mod tests {
             ..traffic(0, 0)
         };
         let (asked, answered) = (traffic(900, 5000), traffic(5000, 900));
+        let unused = Traffic { segments_received: 0, segments_sent: 0, ..traffic(9, 9) };
         for (before, now, expected) in [
-            (asked, more(0, 2), Pattern::Exchange),
+            // The rest of this answer may follow after a pause.
+            (asked, more(0, 2), Pattern::Unknown),
+            (unused, more(0, 0), Pattern::Unknown),
             (answered, more(1, 1), Pattern::Exchange),
             (answered, more(0, 0), Pattern::Unknown),
             (answered, more(0, 1), Pattern::Stream),
