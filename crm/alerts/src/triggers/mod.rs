@@ -17,7 +17,7 @@ use crm_api::formatting::{lasting, names};
 use crm_api::{Gravity, Interruption, RecordedState, Snapshot, StampedEvent, is_served, runs};
 use crm_collections::SortedMap;
 use crm_config::AlertKind;
-use crm_core::data::status::Status;
+use crm_core::data::status::{Status, Warning};
 use crm_core::types::id::GroupId;
 use next_steps::NextSteps;
 use std::time::Duration;
@@ -30,6 +30,9 @@ const FAULT_MIN: Duration = Duration::from_secs(1);
 /// How long a lost quorum, and any other risk, must last.
 const QUORUM_HOLD: u64 = 2 * SECOND;
 const RISK_HOLD: u64 = 5 * SECOND;
+/// The same while the reachable nodes elect a coordinator. A coordinator whose daemon was replaced
+/// listens for two keepalives before it stands again.
+const ELECTION_HOLD: u64 = 20 * SECOND;
 /// How long a minority waits, because a majority would fence it or know better.
 const MINORITY_HOLD: u64 = 20 * SECOND;
 /// How long each further node waits before it reports a risk that the sender does not see.
@@ -161,7 +164,7 @@ impl Watch {
         if now.saturating_sub(self.calm_since) < HANDOVER {
             return steps;
         }
-        steps.extend(self.openings(&present));
+        steps.extend(self.openings(&present, &snapshot.status));
         let is_own = |name: &str, open: &Open| {
             self.resolves(name, open) && !self.silences.cover(open.alert.group.as_ref(), now)
         };
@@ -335,7 +338,7 @@ impl Watch {
             && !(self.duty.earlier_release_sends && [QUORUM, ALONE].contains(&name))
     }
 
-    fn is_due(&self, name: &str) -> bool {
+    fn is_due(&self, name: &str, status: &Status) -> bool {
         let (change, duty) = (marks::began(name), &self.duty);
         let Some(rank) = duty.rank() else { return false };
         let takes_part = if Watch::is_shared(name) {
@@ -343,7 +346,9 @@ impl Watch {
         } else {
             rank == 0 || duty.quorum
         };
+        let is_electing = status.warning_details.contains(&Warning::NoCoordinator);
         let hold = match conditions::group_of(name) {
+            _ if name == QUORUM && is_electing => ELECTION_HOLD,
             _ if name == QUORUM => QUORUM_HOLD,
             _ if duty.minority => MINORITY_HOLD,
             Some(group) => match self.going_on(&group) {
@@ -367,9 +372,9 @@ impl Watch {
         }
     }
 
-    fn openings(&self, present: &SortedMap<String, Alert>) -> Vec<Step> {
+    fn openings(&self, present: &SortedMap<String, Alert>, status: &Status) -> Vec<Step> {
         let due = present.iter().filter(|(name, alert)| {
-            self.is_due(name) && !self.silences.cover(alert.group.as_ref(), self.now)
+            self.is_due(name, status) && !self.silences.cover(alert.group.as_ref(), self.now)
         });
         let steps = together(due.map(|(_, alert)| alert.clone()).collect()).into_iter();
         let step = |(mut alert, names): (Alert, Vec<String>)| {

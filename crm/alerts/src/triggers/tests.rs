@@ -250,6 +250,28 @@ fn a_node_that_is_silent_then_off_then_joining_is_one_risk_and_a_lost_quorum_end
 }
 
 #[test]
+fn an_election_among_reachable_nodes_pages_only_if_it_lasts_or_a_node_falls_silent() {
+    let electing = || {
+        let mut cluster = Cluster::with(&[]);
+        cluster.snapshot.status.quorum = false;
+        cluster.snapshot.status.warning_details = vec![Warning::NoCoordinator];
+        assert_eq!(cluster.pass(10), [""; 0]);
+        cluster
+    };
+    assert_eq!(electing().pass(15), ["alpha quorum-lost quorum"]);
+
+    let mut cluster = electing();
+    let nodes = vec!["gamma".into()];
+    cluster.snapshot.status.warning_details = vec![Warning::NodesUnreachable { nodes }];
+    assert_eq!(cluster.pass(1), ["alpha quorum-lost quorum"]);
+
+    let mut cluster = electing();
+    cluster.snapshot.status.quorum = true;
+    cluster.snapshot.status.warning_details.clear();
+    assert_eq!(cluster.pass(30), [""; 0]);
+}
+
+#[test]
 fn a_risk_that_only_another_node_sees_is_opened_and_resolved_by_that_node() {
     let mut cluster = Cluster::with(&[]);
     let device = serde_json::json!({"node": "alpha", "level": 1, "agent": "ipmi", "checkable": true, "problem": "no answer"});
