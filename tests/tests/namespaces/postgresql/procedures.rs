@@ -98,6 +98,10 @@ fn pgbackrest_restores_to_a_moment_after_two_failovers_and_creates_a_standby() {
     let text = debian.configuration(true).replace("    sync: on", &format!("    sync: on\n{line}"));
     fs::write(file, text).expect("cluster.yaml");
     debian.follow(RESTORE, "Create standbys from the backup");
+    // A primary that dies before the change has reached it is restarted in place (R35).
+    debian.pair.lab.wait("both servers have the change", LIMIT, |lab| {
+        lab.view().is_some_and(|status| status.rollouts.is_empty())
+    });
     assert_eq!(debian.pair.wait_for_standby(), ("alpha", "beta"));
     debian
         .run("beta", "grep 'restore command end: completed' /var/log/pgbackrest/main-restore.log");
