@@ -1,7 +1,7 @@
 ---
 namespace: crm
 name: cluster
-version: 0.6.0
+version: 0.7.0
 description: Sets up, changes, upgrades and reboots a crm cluster
 readme: README.md
 authors: [The crm project]

@@ -4,7 +4,7 @@
 levels=(lints unit simulation namespaces upgrade machines fuzz load standbys stalls operator imports replicas page stores postgresql long machines-long
     storage drbd-9 ansible debian-13 aarch64 release)
 # What counts as released: a later version reads its files and talks to it.
-releases=(9ba4d64 b6502a8 52042f8 cbdb01f3 cecd83ba 3876c7fa)
+releases=(9ba4d64 b6502a8 52042f8 cbdb01f3 cecd83ba 3876c7fa d915a3cf)
 
 mapfile -t slow_tests < <(grep '^[a-z]' tests/runner/slow-unit-tests.txt)
 mapfile -t slow_node_tests < <(grep '^[a-z]' tests/runner/slow-node-tests.txt)

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 /// Lowest and highest minor version this build speaks (see [`crate::data::encoding`]).
 pub const MINOR_LOWEST: u8 = 2;
-pub const MINOR_HIGHEST: u8 = 8;
+pub const MINOR_HIGHEST: u8 = 9;
 
 /// One addressed message. The wire layer adds and authenticates the sender, its incarnation and a
 /// counter that never repeats.
