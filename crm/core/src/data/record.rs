@@ -449,58 +449,6 @@ impl Record {
         self.second_copies.get(group)?.get(node).copied()
     }
 
-    /// R34: another group, with its owner, that may still run a resource which this one has gained.
-    pub(crate) fn awaited_handover(&self, group: &GroupId) -> Option<(&GroupId, &NodeId)> {
-        self.awaited_handovers(group).next()
-    }
-
-    pub(crate) fn awaited_handovers(
-        &self,
-        group: &GroupId,
-    ) -> impl Iterator<Item = (&GroupId, &NodeId)> {
-        self.awaited_groups(group, false)
-    }
-
-    /// Another group, with its owner, that must stop its old resources before this group starts
-    /// anything (R34). This group's own stops do not wait.
-    pub(crate) fn awaited_stop(&self, group: &GroupId) -> Option<(&GroupId, &NodeId)> {
-        self.awaited_groups(group, true).next()
-    }
-
-    fn awaited_groups(
-        &self,
-        group: &GroupId,
-        is_mutual: bool,
-    ) -> impl Iterator<Item = (&GroupId, &NodeId)> {
-        let handovers = self.handovers.values().filter(move |it| it.is_mutual == is_mutual);
-        let awaited = handovers.filter(|it| it.to.contains(group));
-        let from = awaited.flat_map(|it| &it.from).filter(move |from| *from != group);
-        from.filter_map(|from| Some((from, self.owner(from)?)))
-    }
-
-    /// R34: whether this node still has a removed service that this added one has to wait for.
-    pub(crate) fn awaits_former_service(&self, service: &GroupId, node: &NodeId) -> bool {
-        let is_outdated = |id: &GroupId| self.earlier_definition(id, node).is_some();
-        let mut awaited = self.handovers.values().filter(|it| it.to.contains(service));
-        awaited.any(|handover| {
-            // Until the rollout reaches the node, the new service's name stands for the service
-            // that it replaces.
-            let stands_for_former = handover.from.contains(service) && is_outdated(service);
-            !stands_for_former && handover.from.iter().any(is_outdated)
-        })
-    }
-
-    /// R35: whether a removed service stays on this node, because the rollout of a service that
-    /// may replace it has not reached the node yet.
-    pub(crate) fn awaits_replacement(&self, service: &GroupId, node: &NodeId) -> bool {
-        let handovers = self.handovers.values().filter(|it| it.from.contains(service));
-        let mut rollouts = handovers
-            .flat_map(|handover| handover.to.iter().filter(|id| handover.from.contains(*id)))
-            .peekable();
-        rollouts.peek().is_some()
-            && rollouts.all(|id| id != service && self.earlier_definition(id, node).is_some())
-    }
-
     /// R35: the definition of a service that this node uses in place of the configured one.
     pub(crate) fn earlier_definition(&self, service: &GroupId, node: &NodeId) -> Option<&Group> {
         self.rollouts.get(service)?.earlier.get(node).map(Arc::as_ref)
