@@ -84,6 +84,11 @@ impl Planner {
         let wake_up = &mut self.wake_up;
         note_reported_copies(scene, next, out);
         self.failures.update(scene, next, &self.instructions, &self.last, wake_up, out);
+        let present = Scene { cluster: in_force, ..scene };
+        if let Some(event) = self.runs.end_interrupted_reboot(present, next) {
+            self.instructions.note(next.stamp);
+            out.event(event);
+        }
 
         note_armed(scene, next, wake_up);
         change_voters(scene, witness_store, next, wake_up, out);

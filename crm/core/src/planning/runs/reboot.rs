@@ -80,11 +80,7 @@ impl Runs {
         }
 
         run.groups.retain(|id| cluster.group(id).is_some() && !next.intents.stops(id));
-        let progress = match interruption(scene, next, &run) {
-            Some(why) => Progress::Failed(why),
-            None => self.progress(scene, status, next, last, &mut run),
-        };
-        let (step, reason) = match progress {
+        let (step, reason) = match self.progress(scene, status, next, last, &mut run) {
             Progress::Next(step) => (step, None),
             Progress::Failed(why) => (RebootStep::Failed, Some(why)),
             Progress::Waits(why) if lasted < limit => {
@@ -98,10 +94,31 @@ impl Runs {
         };
 
         run.reason = reason;
+        Some(self.enter_step(now, next, run, step))
+    }
+
+    /// Call it before the groups are placed, because they may need the node in standby.
+    pub(crate) fn end_interrupted_reboot(
+        &mut self,
+        scene: Scene<'_>,
+        next: &mut Record,
+    ) -> Option<EventData> {
+        let mut run = next.reboot.clone().filter(|run| !run.has_ended())?;
+        run.reason = Some(interruption(scene, next, &run)?);
+        Some(self.enter_step(scene.now(), next, run, RebootStep::Failed))
+    }
+
+    fn enter_step(
+        &mut self,
+        now: Time,
+        next: &mut Record,
+        mut run: Box<RebootRun>,
+        step: RebootStep,
+    ) -> EventData {
         if matches!(step, RebootStep::Done | RebootStep::Cancelled | RebootStep::Failed) {
             self.reboot.end_waits(now, &mut run, |_| true);
         }
-        Some(begin_step(next, run, step))
+        begin_step(next, run, step)
     }
 
     fn progress(
@@ -284,7 +301,8 @@ fn interruption(scene: Scene<'_>, next: &Record, run: &RebootRun) -> Option<Stri
 
     // Only a failure that the current record does not have yet ends the run.
     let recorded = &scene.view.record()?.failures;
-    for (id, nodes) in next.failures.iter().filter(|(id, _)| run.groups.contains(*id)) {
+    let is_watched = |id: &GroupId| run.groups.contains(id) && !intents.stops(id);
+    for (id, nodes) in next.failures.iter().filter(|(id, _)| is_watched(id)) {
         for (node, failures) in nodes {
             if recorded.get(id).and_then(|nodes| nodes.get(node)) != Some(failures) {
                 return Some(format!("{id} has failed on {node}"));

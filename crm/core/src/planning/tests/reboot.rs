@@ -5,6 +5,7 @@ use crate::data::packet::GroupPhase;
 use crate::data::reboot::{RebootRun, RebootStep};
 use crate::data::record::GrantState;
 use crate::data::status::Status;
+use crate::planning::runs::Runs;
 use crate::types::id::Stamp;
 
 /// Node c was told to reboot in the record `since`, and has not gone down yet. Group g is on b.
@@ -51,8 +52,8 @@ fn step_after_shutdown_of(node: &str, step: RebootStep) -> RebootStep {
         ..RebootRun::default()
     }));
 
-    let (scene, next, planner) = fixture.parts();
-    planner.advance_reboot(scene, &Status::default(), next);
+    let (scene, next, _) = fixture.parts();
+    Runs::default().end_interrupted_reboot(scene, next);
     let run = next.reboot.as_ref().unwrap();
     assert_eq!(next.intents.standby.is_empty(), run.node().is_none());
     run.step

@@ -248,6 +248,30 @@ fn r47_a_shutdown_waits_for_a_standby_that_fetches_the_log() {
 }
 
 #[test]
+fn r47_a_shutdown_waits_for_the_standby_that_crm_reboot_has_just_stopped() {
+    for sync in ["on", "off"] {
+        let mut lab =
+            served(&format!("device a b c | db@a,c:sync={sync} rw:of=ip:follow=db/primary"));
+        for (name, machine) in lab.machines.iter_mut() {
+            machine.node.as_mut().expect("a daemon").set_boot_id(name.to_string());
+        }
+        ask(&mut lab, "b", 2, Command::Reboot { node: Some("c".into()) });
+        until(&mut lab, |lab| lab.record().intents.standby.contains(&"c".into()));
+        set_log_end(&mut lab, "a", PRIMARY_END);
+        lab.machines.get_mut(&"a".into()).expect("a machine").database.last_record =
+            Some("0/90000FF");
+        lab.run(Span::secs(2));
+
+        shut_down(&mut lab, "a");
+        lab.run(Span::secs(10));
+        assert!(is_served_by(&lab, "a"), "{sync}: {:#?}", lab.log);
+        set_log_end(&mut lab, "c", PRIMARY_END);
+        until(&mut lab, |lab| is_served_by(lab, "c") && has_left(lab, "a"));
+        once(&lab);
+    }
+}
+
+#[test]
 fn r47_a_shutdown_does_not_wait_for_a_standby_that_cannot_start() {
     let mut lab = lagging("on");
     lab.refuses.insert("c".into());
