@@ -211,7 +211,11 @@ impl Leaving {
             // The only voter would leave no node that can decide, so it waits until another voter
             // is added.
             let sole = record.voters.len() == 1 && record.voters.contains_key(&view.env.id);
-            let bound = owns || sole || (pair && bound_by_pair) || awaits_witness(view, record);
+            let bound = owns
+                || sole
+                || (pair && bound_by_pair)
+                || awaits_witness(view, record)
+                || (votes && awaits_other_stops(view, record, until));
 
             // A proposal that only this node has would look like a divergence at its return.
             let is_proposing = view.coordinating().is_some() && record.stamp != view.stamp();
@@ -281,6 +285,16 @@ impl Leaving {
             out.push(Effect::Ask(request));
         }
     }
+}
+
+/// R14: when a whole site shuts down, an owner needs its quorum and the other copies of its data
+/// until its groups have stopped. Otherwise its watchdog would reset it.
+fn awaits_other_stops(view: View<'_>, record: &Record, until: Time) -> bool {
+    let is_stopping = |node: &NodeId| {
+        view.peers().get(node).is_some_and(|peer| peer.alive) && view.is_leaving(node)
+    };
+    view.env.now + view.env.timing.deadtime < until
+        && record.grants.values().any(|grant| is_stopping(&grant.owner))
 }
 
 /// R14: a node of a pair stays until the other one has reached the witness, or the witness has lost

@@ -7,11 +7,11 @@ use crm_tests::machines::{Laboratory, Machine, Specification};
 use super::reader::Reader;
 use super::{LONG, expect};
 
-const FIRST_STEP: &str = "1. Install";
+pub(super) const FIRST_STEP: &str = "1. Install";
 const MOVE: &str = "5. Move it";
-const FENCE_AGENT: &str = "With a fence agent";
-const WITNESS: &str = "With a witness";
-const FAILOVER: &str = "7. Test a failover";
+pub(super) const FENCE_AGENT: &str = "With a fence agent";
+pub(super) const WITNESS: &str = "With a witness";
+pub(super) const FAILOVER: &str = "7. Test a failover";
 const END: &str = "Before production";
 
 /// A stand-in for Ubuntu's profile. It has the same rule for the data, and allows all else.
@@ -66,7 +66,7 @@ fn with_a_witness_the_row_survives_a_pause_and_a_power_cut() {
     expect(alpha, "grep -x active /sys/class/watchdog/watchdog0/state", 0, "active");
 }
 
-fn await_early_takeover(node: &mut Machine) {
+pub(super) fn await_early_takeover(node: &mut Machine) {
     let is_ready = "crm status --check && crm status | grep 'takeover of db: early'";
     println!("{}", node.until(is_ready, LONG).unwrap());
 }

@@ -5,6 +5,7 @@ mod getting_started;
 mod missing_pieces;
 mod reader;
 mod selinux;
+mod site_shutdown;
 
 use std::time::Duration;
 

@@ -20,6 +20,7 @@ use crate::data::packet::Message;
 use crate::data::record::Record;
 use crate::env::Env;
 use crate::membership::Membership;
+use crate::model::WITNESS;
 use crate::outbox::Outbox;
 use crate::rules::{Rule, invariant};
 use crate::types::id::{Epoch, NodeId, StoreId};
@@ -465,8 +466,7 @@ impl View<'_> {
     /// R4: a node stands only if it votes in its own record, may vote in a newer one, or takes over
     /// the votes of dead nodes. A witness never stands.
     fn can_stand(self) -> bool {
-        let leaving = self.members.is_leaving() && self.peers().values().any(|peer| peer.alive);
-        !leaving
+        (!self.members.is_leaving() || self.may_stand_while_leaving())
             && !self.members.is_refused()
             && self.fork().is_none()
             && !self.env.is_witness()
@@ -480,6 +480,32 @@ impl View<'_> {
                     || self.replaced_by_confirmation(record).is_some()
                     || self.may_vote_in_newer_record(record)
             })
+    }
+
+    /// R14: a node that shuts down lets another one coordinate. But its groups may need a record
+    /// in order to stop, such as a stale mark, so it stands if no node that stays could.
+    fn may_stand_while_leaving(self) -> bool {
+        let alive = self.peers().iter().filter(|(_, peer)| peer.alive);
+        let mut present: SortedSet<NodeId> = alive.map(|(name, _)| name.clone()).collect();
+        let Some(record) = self.record().filter(|_| !present.is_empty()) else { return true };
+
+        let could_lead = |node: &NodeId| {
+            node.as_str() != WITNESS && record.voters.contains_key(node) && !self.is_leaving(node)
+        };
+        if record.groups_run_by(&self.env.id) == 0 || present.iter().any(could_lead) {
+            return false;
+        }
+        // It fences no node in order to be elected.
+        present.insert(self.env.id.clone());
+        present.extend(record.voters.keys().filter(|it| self.env.is_witness_store(it)).cloned());
+        weigh(record, &present, &SortedSet::new(), false) == Weight::Decisive
+    }
+
+    /// Whether this peer has reported that it shuts down, or the record says so.
+    pub(crate) fn is_leaving(self, node: &NodeId) -> bool {
+        let report = self.peers().get(node).and_then(|peer| peer.report.as_ref());
+        report.is_some_and(|report| report.leaving)
+            || self.record().is_some_and(|record| record.intents.leaving.contains(node))
     }
 
     /// Whether this node follows a coordinator, and could be elected in its place.

@@ -1,7 +1,7 @@
 //! Leaving in order, alone and all together, and stopping the whole cluster (R14, R15).
 
 use crate::protocol::cluster::Lab;
-use crate::protocol::common_steps::ask;
+use crate::protocol::common_steps::{ask, logged, until};
 use crm_core::data::command::Command;
 use crm_core::data::packet::{Message, Packet};
 use crm_core::data::status::Warning;
@@ -148,6 +148,50 @@ fn r14_all_leave_at_once_and_nobody_waits_for_the_others() {
         assert!(!lab.log.iter().any(|line| line.contains("RESET")));
         assert!(lab.machines.values().all(|m| m.dog.is_none()), "{config}: left armed");
     }
+}
+
+fn has_left(lab: &Lab, node: &str) -> bool {
+    lab.machines[&node.into()].node.is_none()
+}
+
+/// The stop takes longer than a lease, so an owner without a quorum would be reset.
+#[test]
+fn r14_the_shutdown_of_a_site_resets_no_owner() {
+    // Who shuts down first, and how many milliseconds later the others.
+    let sites = [("a+ b+ witness", &[0, 5, 20, 50, 300, 3000][..]), ("a+ b+ c+", &[0])];
+    for (nodes, delays) in sites {
+        for (delay, owner) in delays.iter().flat_map(|it| [(*it, "a"), (*it, "b")]) {
+            let mut lab = Lab::new(&format!("none {nodes} | g@{owner}"));
+            lab.run(Span::secs(6));
+            lab.stop_takes = Span::secs(18);
+            let others = ["a", "b", "c"].into_iter().filter(|it| nodes.contains(&format!("{it}+")));
+            let others = Vec::from_iter(others.filter(|it| *it != owner));
+
+            for node in &others {
+                lab.handle(&(*node).into(), Input::Shutdown { how: Shutdown::Leave });
+            }
+            lab.run(Span::millis(delay));
+            lab.handle(&owner.into(), Input::Shutdown { how: Shutdown::Leave });
+            until(&mut lab, |lab| others.iter().chain([&owner]).all(|it| has_left(lab, it)));
+
+            let case = format!("{nodes}, {owner} after {delay} ms: {:#?}", lab.log);
+            assert_eq!(logged(&lab, "RESET"), 0, "{case}");
+            assert_eq!(logged(&lab, "left in order"), others.len() + 1, "{case}");
+            assert!(lab.machines[&owner.into()].dog.is_none(), "{case}");
+        }
+    }
+}
+
+#[test]
+fn r14_a_leaving_owner_lets_a_node_that_stays_coordinate() {
+    let mut lab = Lab::new("device a b c witness | g@a");
+    lab.run(Span::secs(6));
+    assert_eq!(lab.coordinators(), ["b".to_owned()].into());
+    lab.stop_takes = Span::secs(10);
+    lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave });
+    lab.crash(&"b".into());
+    until(&mut lab, |lab| lab.coordinators().iter().any(|it| it == "a" || it == "c"));
+    assert!(!lab.coordinators().contains("a"), "{:#?}", lab.log);
 }
 
 /// A witness may leave like everybody else.
