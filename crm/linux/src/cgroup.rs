@@ -3,6 +3,8 @@
 use crate::mountinfo::Table;
 use crate::procfs::{self, Unreadable, nonblocking};
 use nix::libc;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Component, Path, PathBuf};
@@ -32,9 +34,14 @@ impl Cgroup {
         fs::create_dir(&path).map(|()| Cgroup(path))
     }
 
-    /// Kills all processes inside at once, so that none can escape by forking. Needs Linux 5.14.
+    /// Kills all processes inside. Before Linux 5.14 that is not atomic, and a process may fork
+    /// meanwhile, so repeat it while the cgroup is populated.
     pub fn kill(&self) {
-        let _ = fs::write(self.0.join("cgroup.kill"), "1");
+        if fs::write(self.0.join("cgroup.kill"), "1").is_err() {
+            for pid in self.pids().unwrap_or_default() {
+                let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+            }
+        }
     }
 
     /// True if a process lives inside, at any depth, or if that cannot be read.
@@ -123,6 +130,18 @@ mod tests {
             let found = locate(&Table::parse(mounts.as_bytes()), own);
             assert_eq!(found, expected.map(Cgroup::at), "{own}");
         }
+    }
+
+    /// A plain directory stands in for the cgroup of a kernel before 5.14.
+    #[test]
+    fn the_listed_processes_are_killed_where_the_kernel_cannot_kill_a_cgroup() {
+        use std::os::unix::process::ExitStatusExt;
+        let directory = crm_test_support::TempDir::new();
+        let mut child = std::process::Command::new("sleep").arg("20").spawn().unwrap();
+        std::os::unix::fs::symlink("/no/such/file", directory.path().join("cgroup.kill")).unwrap();
+        fs::write(directory.path().join("cgroup.procs"), format!("{}\n", child.id())).unwrap();
+        Cgroup::at(directory.path()).kill();
+        assert_eq!(child.wait().unwrap().signal(), Some(libc::SIGKILL));
     }
 
     #[test]

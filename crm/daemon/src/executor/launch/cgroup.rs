@@ -52,13 +52,12 @@ impl Parent {
         // A daemon that was killed during this test has left its cgroup behind.
         parent.own.sweep(&format!("{prefix}.probe"), |_| true);
         let probe = parent.make("probe")?;
-        let usable = probe.path().join("cgroup.kill").exists();
         let probed = File::open(probe.path()).and_then(|inside| spawn::probe_cgroup(&inside));
         probe.remove()?;
         match probed {
             Err(error) if is_shortage(&error) => Err(error),
             // Any other error comes from an older kernel, for which `spawn` has a fallback.
-            _ => Ok(usable.then_some(parent)),
+            _ => Ok(Some(parent)),
         }
     }
 
