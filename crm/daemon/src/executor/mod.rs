@@ -197,7 +197,8 @@ pub(crate) async fn call_agent(
         return (result, Vec::new());
     }
     let (result, watches) = call_and_verify(context, operation, cancelled).await;
-    let mut result = unkillable.override_stopped(journal, operation, result).await;
+    let result = unkillable.override_stopped(journal, operation, result).await;
+    let mut result = journal.verify_after_failed_stop(operation, result);
     // A shortage is an external fault: the start is repeated, and no failure keeps the group off
     // this node afterwards.
     if operation.action == Action::Start
@@ -419,6 +420,9 @@ async fn conclude(
             && matches!(action, Action::Start | Action::Promote | Action::Demote));
     if matches!(end, Some(ExitReason::Exited(_))) && !keeps && !running.tree.is_empty().await {
         left = running.tree.end(process_tree::KILL_TIMEOUT).await.err();
+    }
+    if let Some(cgroup) = running.tree.cgroup().filter(|_| keeps && action == Action::Start) {
+        context.journal.note_cgroup(operation, cgroup);
     }
     let output = match dropped {
         0 => output,

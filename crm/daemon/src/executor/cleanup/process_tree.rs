@@ -127,6 +127,10 @@ impl ProcessTree {
         &self.token
     }
 
+    pub(crate) fn cgroup(&self) -> Option<&Cgroup> {
+        self.cgroup.as_ref()
+    }
+
     /// The live processes of the call, as far as they can be found.
     async fn alive(&self) -> ScanResult {
         let mut found = ScanResult::default();

@@ -111,7 +111,7 @@ impl Journal {
         fs::metadata(self.marker(operation)).ok()?.modified().ok()
     }
 
-    fn marker(&self, operation: &Operation) -> PathBuf {
+    pub(super) fn marker(&self, operation: &Operation) -> PathBuf {
         let name = format!("{}\0{}", operation.group, operation.resource);
         self.directory()
             .join(format!("{:032x}.started", crm_core::types::digest::digest(name.as_bytes()).0))

@@ -137,3 +137,54 @@ fn a_built_in_agent_gets_no_priority_while_a_fence_agent_runs() {
     let afterwards = if nix::unistd::Uid::effective().is_root() { 2 } else { 0 };
     assert_eq!(fs::read_to_string(policies).expect("two calls"), format!("0\n{afterwards}\n"));
 }
+
+/// The script's stop removes the pid file and leaves the server.
+#[test]
+fn r21_after_a_failed_stop_a_script_is_not_believed_while_its_server_runs() {
+    let prefix = format!("crm-failed-stop-{}", std::process::id());
+    let Some(cgroups) = CgroupParent::find(&prefix).expect("seen") else {
+        return skip("a writable cgroup v2");
+    };
+    for stop_exit in [0, 1] {
+        let dir = TempDir::new();
+        let body = format!(
+            "cd {}; case $1 in
+             start) sleep 300 >/dev/null 2>&1 & echo $! | tee pid >server;;
+             stop) rm pid 2>/dev/null || exit 0; exit {stop_exit};;
+             *) [ -e pid ] || exit 3;;
+             esac",
+            dir.path().display()
+        );
+        script(dir.path(), "web", &body);
+        // Each call is made by a new daemon.
+        let call = |action| {
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            tokio::task::LocalSet::new().block_on(&runtime, async {
+                let (context, _inbox) = call_context(dir.path());
+                let mut context = Rc::into_inner(context).unwrap();
+                context.cgroups = Some(cgroups.clone());
+                let (_keep, cancelled) = oneshot::channel();
+                call_agent(&context, &operation("lsb:web", action), cancelled).await.0
+            })
+        };
+
+        assert_eq!(call(Action::Start).outcome, OpOutcome::Done);
+        let [stop, status, second_stop] = [Action::Stop, Action::Status, Action::Stop].map(call);
+        let server = dir.path().join("server");
+        kill(&server);
+        if stop_exit == 0 {
+            // A successful stop may leave a helper that other resources share.
+            assert_eq!((stop.outcome, status.outcome), (OpOutcome::Done, OpOutcome::NotRunning));
+        } else {
+            assert_eq!([status.outcome, second_stop.outcome], [OpOutcome::Failed { code: 1 }; 2]);
+            assert!(status.reason.unwrap().contains("sleep"));
+        }
+
+        let begun = Instant::now();
+        while lives(&server) || call(Action::Status).outcome != OpOutcome::NotRunning {
+            assert!(begun.elapsed() < PATIENCE, "it never counts as stopped");
+        }
+    }
+    cgroups.sweep();
+}
