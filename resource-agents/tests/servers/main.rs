@@ -27,6 +27,7 @@ mod pgsql_role_changes;
 mod pgsql_settings;
 mod pgsql_slot_space;
 mod pgsql_tls;
+mod redis;
 mod renamed;
 mod samba;
 mod systemd;

@@ -17,6 +17,16 @@ fn pair() -> Laboratory {
 }
 
 fn pair_with(more_settings: &str, more_groups: &str) -> Laboratory {
+    let lab = cluster(more_settings, more_groups);
+    lab.node("alpha").crm(&["service", "init", "kv"]);
+    lab.wait_running("writers", "alpha");
+    assert_eq!(ask(&lab, WEB, &["set", "kept", "yes"]), "OK");
+    wait_standby(&lab, "beta");
+    lab
+}
+
+/// The service is not set up yet.
+fn cluster(more_settings: &str, more_groups: &str) -> Laboratory {
     let mut lab = Laboratory::new(Options::new(TWO, 1));
     let file = lab.directory.join("redis.conf");
     // Each node has its own `/run`, so a server finds only its own snapshot.
@@ -32,10 +42,6 @@ fn pair_with(more_settings: &str, more_groups: &str) -> Laboratory {
         lab.fencing_yaml("5s", "300ms"),
         file.display(),
     )));
-    lab.node("alpha").crm(&["service", "init", "kv"]);
-    lab.wait_running("writers", "alpha");
-    assert_eq!(ask(&lab, WEB, &["set", "kept", "yes"]), "OK");
-    wait_standby(&lab, "beta");
     lab
 }
 
@@ -81,6 +87,26 @@ fn a_certificate_of_the_replication_is_named_before_it_expires() {
          tls-key-file {at}/key.pem\ntls-ca-cert-file {at}/ca.pem\n"
     );
     is_reported_until_renewed(&pair_with(&settings, ""), &directory, &expires);
+}
+
+#[test]
+fn init_asks_before_it_replaces_the_data_of_another_node_and_keeps_them() {
+    let lab = cluster("", "");
+    let (alpha, beta) = (lab.node("alpha"), lab.node("beta"));
+    alpha.script(
+        "mkdir -p /run/lock/redis; cd /run/lock/redis; redis-server --port 7000 >/dev/null & \
+         until redis-cli -p 7000 set precious yes; do sleep 0.1; done; \
+         redis-cli -p 7000 shutdown save; wait",
+    );
+    lab.wait("alpha reports its data", LIMIT, |lab| {
+        let service = lab.node("beta").try_status().and_then(|mut it| it.services.pop()?.managed);
+        service.and_then(|it| it.copies.get(&"alpha".into())?.data_position) == Some(1)
+    });
+    let refusal = beta.run("crm", &["service", "init", "kv"]);
+    assert!(refusal.code != 0 && refusal.stderr.contains("alpha has data"), "{}", refusal.stderr);
+
+    beta.crm(&["service", "init", "kv", "--yes"]);
+    alpha.script("grep -q precious /run/lock/redis/crm-old-*/dump.rdb");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use socket2::{Domain, SockAddr, Socket, Type};
 
 use super::config_file::ConfigFile;
-use crate::contract::deadline::Deadline;
+use crate::contract::deadline::{Deadline, Pause};
 use crate::replicated::QueryError;
 use crate::replicated::fields::Fields;
 
@@ -103,11 +103,23 @@ impl<'a> Client<'a> {
         Ok(Fields::parse(&self.run(&["INFO"])?.concat()))
     }
 
+    /// Writes a snapshot, while the server does nothing else.
+    pub(super) fn save(&mut self) -> Result<(), QueryError> {
+        let mut pause = Pause::new();
+        while self.info()?.is_on("rdb_bgsave_in_progress") && pause.sleep(self.deadline) {}
+        self.run(&["SAVE"]).map(drop)
+    }
+
     /// A setting of the running server, or that of its file if it does not reveal it.
     pub(super) fn setting(&mut self, name: &str) -> Option<String> {
         let in_file = || self.config.value(name).map(|it| String::from_utf8_lossy(&it).into());
         let in_file = in_file();
         self.run(&["CONFIG", "GET", name]).ok().and_then(|mut it| it.pop()).or(in_file)
+    }
+
+    /// Whether `save` is empty.
+    pub(super) fn takes_no_snapshots(&mut self) -> bool {
+        self.setting("save").map_or(self.config.has_no_snapshots(), |it| it.is_empty())
     }
 }
 

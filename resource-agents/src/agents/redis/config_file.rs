@@ -15,14 +15,14 @@ const MAX_INCLUDE_DEPTH: usize = 8;
 pub(super) struct ConfigFile(Vec<Vec<Vec<u8>>>);
 
 impl ConfigFile {
-    /// Leaves out what cannot be read, which the server reports at its start.
-    pub(super) fn read(path: &Path, owner: Option<&Credentials>) -> ConfigFile {
+    /// Leaves out what cannot be read, which the server reports at its start. It starts in `base`.
+    pub(super) fn read(path: &Path, base: &Path, owner: Option<&Credentials>) -> ConfigFile {
         let mut config = ConfigFile::default();
-        config.include(path, owner, 0);
+        config.include(path, base, owner, 0);
         config
     }
 
-    fn include(&mut self, path: &Path, owner: Option<&Credentials>, depth: usize) {
+    fn include(&mut self, path: &Path, base: &Path, owner: Option<&Credentials>, depth: usize) {
         let text = untrusted_paths::read(path, MAX_BYTES, owner).unwrap_or_default();
         for line in text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii) {
             if line.starts_with(b"#") {
@@ -32,8 +32,9 @@ impl ConfigFile {
             words.iter_mut().take(1).for_each(|name| name.make_ascii_lowercase());
             match words.as_slice() {
                 [name, pattern] if name == b"include" && depth < MAX_INCLUDE_DEPTH => {
-                    let files = matching(Path::new(OsStr::from_bytes(pattern)));
-                    files.iter().for_each(|file| self.include(file, owner, depth + 1));
+                    let files =
+                        matching(&base.join(self.directory()).join(OsStr::from_bytes(pattern)));
+                    files.iter().for_each(|file| self.include(file, base, owner, depth + 1));
                 }
                 _ => self.0.push(words),
             }
@@ -62,6 +63,52 @@ impl ConfigFile {
         self.value(name).is_some_and(|it| it.eq_ignore_ascii_case(value.as_bytes()))
     }
 
+    /// Each `dir` changes the server's working directory. Empty if there is none.
+    pub(super) fn directory(&self) -> PathBuf {
+        let all = self.all("dir").filter_map(<[_]>::first);
+        PathBuf::from_iter(all.map(|it| OsStr::from_bytes(it))).components().collect()
+    }
+
+    /// Whether `save ""` has removed all rules.
+    pub(super) fn has_no_snapshots(&self) -> bool {
+        self.all("save").next_back().is_some() && self.value("save").is_none()
+    }
+
+    pub(super) fn is_disabled(&self, command: &str) -> bool {
+        self.all("rename-command").any(|words| match words {
+            [old, new] => old.eq_ignore_ascii_case(command.as_bytes()) && new.is_empty(),
+            _ => false,
+        })
+    }
+
+    /// Whether the default user may lack a command or a key. In doubt it does.
+    pub(super) fn restricts_default_user(&self, base: &Path, owner: Option<&Credentials>) -> bool {
+        let file = self.path("aclfile").map(|it| base.join(self.directory()).join(it));
+        let users = file.map(|file| ConfigFile::read(&file, base, owner)).unwrap_or_default();
+        let all = self.all("user").chain(users.all("user")).filter_map(<[_]>::split_first);
+        all.filter(|(name, _)| *name == b"default").any(|(_, rules)| {
+            let has = |names: [&str; 2]| {
+                rules.iter().any(|it| names.map(str::as_bytes).contains(&&it[..]))
+            };
+            let removes = rules.iter().any(|it| it.starts_with(b"-") || it.starts_with(b"reset"));
+            removes || !has(["+@all", "allcommands"]) || !has(["~*", "allkeys"])
+        })
+    }
+
+    /// The whole configuration as one file, without these directives, and with no command disabled.
+    pub(super) fn text_without(&self, names: &[&str]) -> String {
+        let is_wanted = |words: &&Vec<Vec<u8>>| match &words[..] {
+            [name, _, new] if name == b"rename-command" => !new.is_empty(),
+            [name, ..] => !names.iter().any(|it| it.as_bytes() == name),
+            [] => false,
+        };
+        let quote = |word: &Vec<u8>| {
+            format!("\"{}\" ", String::from_iter(word.iter().map(|it| format!("\\x{it:02x}"))))
+        };
+        let lines = self.0.iter().filter(is_wanted);
+        String::from_iter(lines.map(|it| String::from_iter(it.iter().map(quote)) + "\n"))
+    }
+
     /// The name that `rename-command` has given to a command, unless it has disabled it.
     pub(super) fn renamed(&self, command: &[u8]) -> Option<&[u8]> {
         self.all("rename-command").find_map(|words| match words {
@@ -71,18 +118,11 @@ impl ConfigFile {
     }
 }
 
-/// The files of an `include`, whose last part may contain one `*`.
+/// The files of an `include`, which may have wildcards.
 fn matching(pattern: &Path) -> Vec<PathBuf> {
-    let name = pattern.file_name().unwrap_or_default().to_string_lossy();
-    let (Some((start, end)), Some(directory)) = (name.split_once('*'), pattern.parent()) else {
-        return vec![pattern.to_owned()];
-    };
-    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    let fits = |name: &str| name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end));
-    let fitting = entries.filter(|entry| fits(&entry.file_name().to_string_lossy()));
-    let mut files = Vec::from_iter(fitting.map(|entry| entry.path()));
-    files.sort();
-    files
+    let options =
+        glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
+    glob::glob_with(&pattern.to_string_lossy(), options).into_iter().flatten().flatten().collect()
 }
 
 /// Splits a line into words, with the quotes and escapes of Redis.
@@ -151,14 +191,32 @@ mod tests {
         let (main, folder) = (directory.join("redis.conf"), directory.path().display());
         let text = format!(
             "port 1\r\n# dir /x\nRename-Command config \"\"\nrename-command INFO i\n\
-             requirepass a\ninclude {folder}/*.local\ninclude {folder}/redis.conf.missing\n"
+             requirepass a\ninclude [a-c]*.loc?l\ninclude {folder}/redis.conf.missing\n"
         );
         std::fs::write(&main, text).expect("written");
         std::fs::write(directory.join("a.local"), "  PORT 2\nrequirepass ''").expect("written");
 
-        let config = ConfigFile::read(&main, None);
+        let config = ConfigFile::read(&main, directory.path(), None);
         assert_eq!(config.number("port"), Some(2));
         assert_eq!((config.value("dir"), config.value("requirepass")), (None, None));
         assert_eq!((config.renamed(b"CONFIG"), config.renamed(b"info")), (None, Some(&b"i"[..])));
+        assert!(config.is_disabled("CONFIG") && !config.is_disabled("INFO"));
+    }
+
+    #[test]
+    fn settings_that_build_on_earlier_lines_are_read_as_redis_reads_them() {
+        let read = |text: &str| ConfigFile(text.lines().map(|it| split(it.as_bytes())).collect());
+        assert_eq!(read("dir /a\ndir ./b").directory(), Path::new("/a/b"));
+        let caches = ["", "save 60 1\nsave ''", "save ''\nsave 60 1"];
+        assert_eq!(caches.map(|it| read(it).has_no_snapshots()), [false, true, false]);
+
+        for (users, is_restricted) in [
+            ("user app on +get", false),
+            ("user default on >secret ~* &* +@all", false),
+            ("user default off", true),
+            ("user default on ~* +@all -del", true),
+        ] {
+            assert_eq!(read(users).restricts_default_user(Path::new("/"), None), is_restricted);
+        }
     }
 }

@@ -45,8 +45,11 @@ pub(super) fn current(
     let advanced =
         if info.text("role") == "master" && !is_current { advance(server, client)? } else { None };
 
-    let has_data = (0..databases(client)).any(|it| !info.text(&format!("db{it}")).is_empty());
-    Ok(Some(advanced.unwrap_or(stored).max(if has_data { SOME_DATA } else { 0 })))
+    Ok(Some(advanced.unwrap_or(stored).max(if has_data(client, info) { SOME_DATA } else { 0 })))
+}
+
+pub(super) fn has_data(client: &mut Client<'_>, info: &Fields) -> bool {
+    (0..databases(client)).any(|it| !info.text(&format!("db{it}")).is_empty())
 }
 
 /// Changes with every write.

@@ -3,13 +3,19 @@
 //! The server starts as a replica of nobody, so that no replica can copy data that the cluster has
 //! not compared yet.
 
+mod append_log;
 mod client;
 mod config_file;
+mod data_directory;
+mod data_files;
 mod data_position;
 mod drain;
 pub(crate) mod ocf_name;
+mod old_files;
+mod private_server;
 mod replication;
 mod server;
+mod snapshot;
 mod start;
 mod stop;
 

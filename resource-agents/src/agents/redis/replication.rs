@@ -2,9 +2,9 @@
 
 use std::net::ToSocketAddrs;
 
-use super::Route;
 use super::client::{Client, Reply};
 use super::server::{DEFAULT_PORT, Server};
+use super::{Route, append_log, data_directory, data_position, old_files};
 use crate::contract::{Failure, Outcome};
 use crate::replicated::fields::Fields;
 use crate::replicated::position::Position;
@@ -19,6 +19,8 @@ pub(super) fn check(
     info: &Fields,
 ) -> Result<State, QueryError> {
     if info.text("role") == "master" {
+        old_files::note_primary(server);
+        old_files::publish(server.call, info);
         return Ok(State::Primary { position: Some(offset(info)), fault: write_fault(client)? });
     }
     if !server.call.context.other_primary().is_some_and(|primary| follows(server, info, primary)) {
@@ -27,7 +29,7 @@ pub(super) fn check(
 
     let cannot_save = info.text("rdb_last_bgsave_status") == "err"
         && client.setting("stop-writes-on-bgsave-error").as_deref() != Some("no")
-        && client.setting("save").as_deref() != Some("");
+        && !client.takes_no_snapshots();
     if cannot_save || info.text("aof_last_write_status") == "err" {
         let fault = "it cannot save its data, so it would refuse writes; see its log".to_owned();
         return Ok(State::Faulty { fault, is_repairable: false });
@@ -38,8 +40,12 @@ pub(super) fn check(
     let overdue = quiet.saturating_sub(SILENCE.as_secs());
     let mut period = || client.setting("repl-ping-replica-period").and_then(|it| it.parse().ok());
     let is_silent = overdue > 0 && overdue > period().unwrap_or(PING_PERIOD);
+    let streams = info.text("master_link_status") == "up" && !is_silent;
+    if streams {
+        old_files::note_following(server);
+    }
     Ok(State::Replica(Replication {
-        streams: info.text("master_link_status") == "up" && !is_silent,
+        streams,
         position: offset(info),
         history: history(info),
         is_caught_up: !info.is_on("loading"),
@@ -63,7 +69,11 @@ pub(super) fn offset(info: &Fields) -> Position {
 
 /// Offsets are comparable only under one replication id.
 pub(super) fn history(info: &Fields) -> Option<u64> {
-    u64::from_str_radix(info.text("master_replid").get(..16)?, 16).ok()
+    parse_history(info.text("master_replid"))
+}
+
+pub(super) fn parse_history(id: &str) -> Option<u64> {
+    u64::from_str_radix(id.get(..16)?, 16).ok()
 }
 
 /// An operator may have named the primary in either way.
@@ -99,12 +109,32 @@ pub(super) fn follow(server: &Server<'_>, primary: &str) -> Outcome {
         return Ok(());
     }
     let (host, port) = address(server, primary)?;
+    keep_own_data(server, &mut client, &info)?;
     replicate_from(&mut client, [&host, &port])
+}
+
+/// The primary may answer with a full copy, which replaces the data and their files.
+fn keep_own_data(server: &Server<'_>, client: &mut Client<'_>, info: &Fields) -> Outcome {
+    let is_replicated = server.with_files(|files| Ok(old_files::is_replicated(server.call, files)));
+    if !is_replicated? && data_position::has_data(client, info) {
+        let is_unsaved = info.number("rdb_changes_since_last_save") != Some(0);
+        if is_unsaved && !append_log::is_complete(info) && !append_log::is_cache(client, info) {
+            client.save()?;
+        }
+        let directory = data_directory::other_in_use(server).unwrap_or(server.data_directory());
+        server
+            .with_files_in(directory, |files| old_files::keep(server.call, files, &files.all()))?;
+    }
+    old_files::note_following(server);
+    Ok(())
 }
 
 pub(super) fn promote(server: &Server<'_>) -> Outcome {
     let (mut client, _) = server.connect(server.call.context.deadline)?;
-    replicate_from(&mut client, ["NO", "ONE"])
+    old_files::note_primary(server);
+    replicate_from(&mut client, ["NO", "ONE"])?;
+    client.info().iter().for_each(|info| old_files::publish(server.call, info));
+    Ok(())
 }
 
 /// Hardened servers often lack one of the command's two names.

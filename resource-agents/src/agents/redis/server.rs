@@ -1,18 +1,22 @@
 //! Finds this node's server, and logs in to it.
 
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 
 use socket2::SockAddr;
 
 use super::client::Client;
 use super::config_file::ConfigFile;
-use super::{Instance, data_position, replication, start, stop};
+use super::data_files::DataFiles;
+use super::{
+    Instance, append_log, data_directory, data_position, old_files, replication, start, stop,
+};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure, Outcome};
 use crate::replicated::certificates::CertificateFiles;
 use crate::replicated::fields::Fields;
 use crate::replicated::markers::Marker;
-use crate::replicated::{Database, Files, QueryError, State, read_password};
+use crate::replicated::{Database, Files, QueryError, State, as_owner, read_password};
 use crate::shared::procfs::{self, Stat};
 use crate::shared::syscall::Credentials;
 use crate::supervised::record::Record;
@@ -37,8 +41,8 @@ pub(super) struct Server<'a> {
 impl<'a> Server<'a> {
     pub(super) fn new(call: &'a Call, instance: Instance) -> Server<'a> {
         let user = User::find(&instance.user);
-        let config =
-            ConfigFile::read(&instance.config, user.as_ref().ok().map(|it| &it.credentials));
+        let owner = user.as_ref().ok().map(|it| &it.credentials);
+        let config = ConfigFile::read(&instance.config, &data_directory::base(&instance), owner);
         Server { call, instance, config, user }
     }
 
@@ -46,13 +50,26 @@ impl<'a> Server<'a> {
         self.user.as_ref().map(|user| &user.credentials).map_err(Clone::clone)
     }
 
-    /// The server's working directory until it has read `dir`.
-    pub(super) fn run_directory(&self) -> &Path {
-        self.instance.socket.parent().unwrap_or(Path::new("/"))
+    pub(super) fn data_directory(&self) -> PathBuf {
+        data_directory::configured(self)
     }
 
-    pub(super) fn data_directory(&self) -> PathBuf {
-        self.run_directory().join(self.config.path("dir").unwrap_or_default())
+    /// Works on the files that the next start will find, with the rights of their owner.
+    pub(super) fn with_files<T>(
+        &self,
+        work: impl FnOnce(&DataFiles) -> io::Result<T>,
+    ) -> Result<T, Failure> {
+        self.with_files_in(self.data_directory(), work)
+    }
+
+    pub(super) fn with_files_in<T>(
+        &self,
+        directory: PathBuf,
+        work: impl FnOnce(&DataFiles) -> io::Result<T>,
+    ) -> Result<T, Failure> {
+        let what = format!("cannot keep or prepare the data files in {}", directory.display());
+        let files = || DataFiles::new(directory, &self.call.context.group, &self.config);
+        as_owner(self.owner()?, || work(&files())).map_err(|error| Failure::system(what, &error))
     }
 
     fn report_certificates(&self) {
@@ -150,16 +167,37 @@ impl Database for Server<'_> {
     }
 
     fn report_files(&self) -> Files {
-        self.call.channel.attribute("renewed", start::renewed(self).as_deref().unwrap_or("never"));
+        let channel = &self.call.channel;
+        channel.attribute("renewed", old_files::renewed(self).as_deref().unwrap_or("never"));
+        // `crm service init` asks before it replaces data.
+        if self.call.context.roles.primary.is_none()
+            && matches!(self.process(), Ok(None))
+            && let Ok(has_data) = self.with_files(|files| Ok(files.has_data()))
+        {
+            channel.attribute("data_position", u64::from(has_data));
+        }
         Files::Usable
     }
 
     fn check(&self, deadline: Deadline) -> Result<State, QueryError> {
         let (mut client, info) = self.connect(deadline)?;
         self.report_certificates();
-        if self.call.context.roles.primary.is_some() {
+        let (channel, context) = (&self.call.channel, &self.call.context);
+        let misplaced =
+            data_directory::fault(self).filter(|_| !append_log::is_cache(&mut client, &info));
+        if context.roles.primary.is_none() {
+            misplaced.into_iter().for_each(|why| channel.attribute("unfit", why));
+            let has_data = data_position::has_data(&mut client, &info);
+            channel.attribute("data_position", u64::from(has_data));
+            return replication::check(self, &mut client, &info);
+        }
+
+        let unlogged = append_log::keep_on(self, &mut client, &info)?;
+        misplaced.or(unlogged).into_iter().for_each(|why| channel.attribute("warning", why));
+        // A primary must still be compared with the data that this replica had.
+        if context.is_primary() || !old_files::is_discarded(self) {
             let position = data_position::current(self, &mut client, &info)?;
-            position.into_iter().for_each(|it| self.call.channel.attribute("data_position", it));
+            position.into_iter().for_each(|it| channel.attribute("data_position", it));
         }
         replication::check(self, &mut client, &info)
     }
@@ -169,7 +207,8 @@ impl Database for Server<'_> {
     }
 
     fn renew_data(&self, _primary: &str) -> Outcome {
-        start::set_data_aside(self)
+        data_directory::prepare(self)?;
+        old_files::renew(self)
     }
 
     fn launch(&self) -> Outcome {

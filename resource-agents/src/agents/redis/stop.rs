@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 
 use super::client::Client;
 use super::server::Server;
-use super::{data_position, replication};
+use super::{append_log, data_directory, data_position, old_files, replication};
 use crate::contract::deadline::{Deadline, Pause};
 use crate::contract::{Call, Outcome};
 use crate::replicated::actions::PRIMARY;
@@ -27,7 +27,8 @@ const FIRST_ACKNOWLEDGEMENT: Duration = Duration::from_millis(200);
 
 pub(super) fn shut_down(server: &Server<'_>) -> Outcome {
     let (call, deadline) = (server.call, server.call.context.deadline);
-    if server.process()?.is_some() {
+    let was_running = server.process()?.is_some();
+    if was_running {
         if call.context.is_planned_stop && ROLE.get(call).as_deref() == Some(PRIMARY) {
             // A failed stop would get the node fenced.
             let _ = FINAL_POSITION.set(call, UNKNOWN_END);
@@ -37,7 +38,12 @@ pub(super) fn shut_down(server: &Server<'_>) -> Outcome {
         }
     }
     stop::stop(call, Signal::SIGTERM, deadline.remaining())?;
-    server.served().end(call, Signal::SIGTERM, deadline.remaining())
+    server.served().end(call, Signal::SIGTERM, deadline.remaining())?;
+    // A boot may follow. If this fails, the next start tries again.
+    if was_running && let Err(failure) = data_directory::prepare(server) {
+        call.channel.progress(failure.reason);
+    }
+    Ok(())
 }
 
 /// The signal would take up to a tenth of a second, and skip the snapshot of a server without
@@ -48,6 +54,7 @@ fn ask_to_exit(server: &Server<'_>) -> Result<(), QueryError> {
     let (mut client, info) = server.connect(deadline)?;
     if info.text("role") == "master" {
         let closed = close_to_writes(server, &mut client, &info);
+        closed.iter().for_each(|(end, history)| old_files::note_end(server, *end, *history));
         let end =
             closed.map_or(UNKNOWN_END.to_owned(), |(end, history)| format!("{end} {history}"));
         let _ = ROLE.set(call, PRIMARY).and(FINAL_POSITION.set(call, &end));
@@ -55,22 +62,54 @@ fn ask_to_exit(server: &Server<'_>) -> Result<(), QueryError> {
 
     // Redis 7 would wait for its replicas a second time.
     client.ask(&["CONFIG", "SET", "shutdown-timeout", "0"])?;
-    let has_log = info.is_on("aof_enabled") && server.config.is("appendonly", "yes");
-    if !has_log {
-        let mut pause = Pause::new();
-        while client.info()?.is_on("rdb_bgsave_in_progress") && pause.sleep(deadline) {}
-        client.run(&["SAVE"])?;
+    // Without the agent, the server would start from the files that its configuration names.
+    let is_log_configured = server.with_files(|files| Ok(files.is_log_configured));
+    let info = client.info()?;
+    let mut is_saved = false;
+    if !(is_log_configured.unwrap_or(false) && append_log::is_sound(&info)) {
+        match client.save() {
+            Err(QueryError::Refused(why)) if append_log::is_complete(&info) => {
+                call.channel.progress(why);
+            }
+            saved => is_saved = saved.map(|()| true)?,
+        }
+        append_log::note_snapshot(server, &mut client)?;
     }
 
-    // A unit would start its server again, so that one is left to the caller.
-    let record = Record::load(&call.context).ok().flatten().filter(Record::main_is_alive);
-    if let Some(record) = record
-        && client.ask(&["SHUTDOWN", "NOSAVE"]).is_err()
-    {
-        let mut exit = ExitWatch::new(record.pid);
-        while record.main_is_alive() && exit.sleep(deadline) {}
+    // The server refuses to exit while it writes its first log, unless it is forced to.
+    if (is_saved && exits(call, &mut client, &["FORCE"])) || exits(call, &mut client, &[]) {
+        return Ok(());
     }
+    client.deadline = call.context.deadline.at_most(call.context.deadline.remaining() * 3 / 4);
+    let mut pause = Pause::new();
+    // That may take too long, and a primary's last writes are in no other file.
+    if !is_saved && info.text("role") == "master" && append_log::is_being_written(&info) {
+        client.save()?;
+        if exits(call, &mut client, &["FORCE"]) {
+            return Ok(());
+        }
+    }
+    while append_log::is_being_written(&client.info()?) && pause.sleep(client.deadline) {}
+    if !is_saved && !append_log::is_sound(&client.info()?) {
+        client.save()?;
+    }
+    exits(call, &mut client, &[]);
     Ok(())
+}
+
+/// Asks the server to exit, and waits for that. False if it refuses.
+fn exits(call: &Call, client: &mut Client<'_>, options: &[&str]) -> bool {
+    // A unit would start its server again, so that one is left to the caller.
+    let Some(record) = Record::load(&call.context).ok().flatten().filter(Record::main_is_alive)
+    else {
+        return false;
+    };
+    if client.ask(&[&["SHUTDOWN", "NOSAVE"], options].concat()).is_ok() {
+        return false;
+    }
+    let mut exit = ExitWatch::new(record.pid);
+    while record.main_is_alive() && exit.sleep(client.deadline) {}
+    true
 }
 
 /// Holds back all writes, and waits for the replicas. Returns the end of the log and its history.

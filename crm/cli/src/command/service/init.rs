@@ -37,6 +37,16 @@ pub(super) fn run(
         ));
         agree(consent, "set it aside?")?;
     }
+    if seen.ledger.is_none() {
+        for node in others.iter().filter(|node| has_own_data(&seen, node, &own)) {
+            let id = &subject.service.id;
+            let here =
+                if is_empty(&seen, &own) { format!(", and {own} has none") } else { String::new() };
+            say(format!("{node} has data{here}; they will be set aside for a copy from {own}"));
+            say(format!("to serve them instead, run `crm service init {id}` on {node}"));
+            agree(consent, &format!("replace the data on {node}?"))?;
+        }
+    }
     output.line(subject.change(&own, ServiceStep::Init)?)?;
     for node in foreign {
         output.line(subject.change(node, ServiceStep::Renew)?)?;
@@ -48,6 +58,18 @@ pub(super) fn run(
     // The login can only be tested now that the other nodes run servers.
     let faults = check_here(&subject, consent, false)?;
     refuse(&faults, "the service runs, but this node could not become a standby")
+}
+
+/// Whether an agent whose copies all have one `system` reports data that may not come from `own`.
+/// A replica that runs is taken for a copy, unless `own` is empty.
+fn has_own_data(seen: &ManagedStatus, node: &NodeId, own: &NodeId) -> bool {
+    seen.copies.get(node).is_some_and(|copy| {
+        copy.data_position > Some(0) && (copy.server == Server::Stopped || is_empty(seen, own))
+    })
+}
+
+fn is_empty(seen: &ManagedStatus, node: &NodeId) -> bool {
+    seen.copies.get(node).is_some_and(|copy| copy.data_position == Some(0))
 }
 
 /// Offers the settings that the agent proposes. Returns what the operator has to fix.
