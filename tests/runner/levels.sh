@@ -225,7 +225,8 @@ replicas() {
     need resource-agents /usr/lib/ocf/resource.d/heartbeat redis-server redis-server mariadb-server mariadbd nftables nft tini tini
     CRM_MYSQLD=$(conda_program mysql-server 8.0 mysqld)
     CRM_RELEASED=$(tests/released 3876c7fa)
-    export CRM_MYSQLD CRM_RELEASED
+    CRM_RELEASED_0_6=$(tests/released d915a3cf)
+    export CRM_MYSQLD CRM_RELEASED CRM_RELEASED_0_6
     use_optimised_program
     part debian-12 nodes --ignored --nocapture replica_faults:: a_planned_move_loses_nothing mysql_sessions::
     need mmdebstrap mmdebstrap

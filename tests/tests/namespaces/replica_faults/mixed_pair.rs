@@ -1,10 +1,11 @@
-//! A rolling upgrade of a pair that the OCF agents ran, and the way back. `CRM_RELEASED` names the
-//! program of 0.5.0.
+//! Rolling upgrades of a pair, and the way back. `CRM_RELEASED` names the program of 0.5.0, under
+//! which the OCF agents ran it, and `CRM_RELEASED_0_6` that of 0.6.0, which kept no log for Redis.
 
-use super::servers::Kind;
+use super::servers::{Break, Kind};
 use super::{LIMIT, Link, Step, Trial};
 use crate::support::{Agent, TWO, pids, wait_whole};
 use crm_core::data::replication::Server;
+use crm_core::model::SyncMode;
 use crm_tests::namespaces::{Options, crm_program};
 use std::path::{Path, PathBuf};
 
@@ -22,12 +23,16 @@ impl Trial {
     }
 }
 
-fn there_and_back(kind: Kind, order: [&str; 2]) {
-    let released =
-        PathBuf::from(std::env::var_os("CRM_RELEASED").expect("use `tests/run replicas`"));
+fn released_pair(variable: &str, kind: Kind, agent: Agent, settings: &str) -> (Trial, PathBuf) {
+    let released = PathBuf::from(std::env::var_os(variable).expect("use `tests/run replicas`"));
     let mut options = Options::new(TWO, 1);
     options.program = Some(released.clone());
-    let mut trial = Trial::with(kind, options, Agent::OcfName);
+    (Trial::on(kind.install_with(options, agent, settings), kind, agent), released)
+}
+
+fn there_and_back(kind: Kind, order: [&str; 2]) {
+    let settings = "appendonly yes\nappendfsync always\nrepl-diskless-sync-delay 0\n";
+    let (mut trial, released) = released_pair("CRM_RELEASED", kind, Agent::OcfName, settings);
     trial.wait_replica("beta", LIMIT);
 
     let present = crm_program();
@@ -60,4 +65,26 @@ fn mariadb_switches_over_between_the_releases() {
 fn redis_switches_over_between_the_releases() {
     there_and_back(Kind::Redis, ["beta", "alpha"]);
     there_and_back(Kind::Redis, ["alpha", "beta"]);
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run replicas"]
+fn redis_keeps_every_row_through_an_upgrade_from_0_6_0_with_and_without_a_log() {
+    for (settings, order) in [("", ["beta", "alpha"]), ("appendonly yes\n", ["alpha", "beta"])] {
+        let (kind, agent) = (Kind::Redis, Agent::BuiltIn(SyncMode::Off));
+        let (mut trial, released) = released_pair("CRM_RELEASED_0_6", kind, agent, settings);
+        trial.wait_replica("beta", LIMIT);
+
+        // The second upgrade finds the log that the first one has left, and a newer snapshot.
+        for program in [crm_program(), released, crm_program()] {
+            for node in order {
+                trial.change_program(node, &program);
+                trial.take(Step::Migrate, Link::Connected);
+            }
+            trial.take(Step::StopAndStart, Link::Connected);
+        }
+        // Only the primary's log has its last rows.
+        trial.take(Step::Crash, Link::KnownBroken(Break::Misconfigured));
+        assert!(trial.lost.is_empty(), "{:?}", trial.lost);
+    }
 }

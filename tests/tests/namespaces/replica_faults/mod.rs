@@ -11,6 +11,7 @@
 
 mod mixed_pair;
 mod ordinary_days;
+mod power_cuts;
 mod servers;
 mod writer;
 
@@ -94,7 +95,10 @@ impl Trial {
     }
 
     fn with(kind: Kind, options: Options, agent: Agent) -> Trial {
-        let lab = kind.install(options, agent);
+        Trial::on(kind.install(options, agent), kind, agent)
+    }
+
+    fn on(lab: Laboratory, kind: Kind, agent: Agent) -> Trial {
         lab.node("alpha").crm(&["service", "init", "db"]);
         let (writer, is_synchronous) =
             (Writer::start(&lab, kind), agent == Agent::BuiltIn(SyncMode::On));

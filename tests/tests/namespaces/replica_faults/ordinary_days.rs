@@ -1,6 +1,6 @@
 //! Ordinary days on MariaDB and Redis, under the judge of availability.
 
-use super::servers::Kind;
+use super::servers::{Kind, REDIS_AT};
 use super::writer;
 use crate::database_site::{Database, DatabaseSite, Scripts, Session};
 use crate::support::{Agent, TWO};
@@ -36,7 +36,7 @@ impl<const IS_ASYNCHRONOUS: bool> Database for Replicas<IS_ASYNCHRONOUS> {
     }
 
     fn disk(&self) -> (&'static str, String) {
-        let at = self.kind.either("/run/lock/mysql", "/run/lock/redis-data");
+        let at = self.kind.either("/run/lock/mysql", REDIS_AT);
         (self.kind.either("mysql", "redis"), at.to_owned())
     }
 
@@ -67,7 +67,9 @@ impl<const IS_ASYNCHRONOUS: bool> Database for Replicas<IS_ASYNCHRONOUS> {
                 rows: format!("timeout 10 {client} -e SMEMBERS orders"),
                 private_server: format!(
                     "mkdir /run/lock/redis; \
-                     exec {} {at}/redis.conf --unixsocket /run/lock/redis/redis.sock",
+                     [ -e {at}/appendonlydir/*.manifest ] && log=yes || log=no; \
+                     exec {} {at}/redis.conf --unixsocket /run/lock/redis/redis.sock \
+                     --appendonly $log --daemonize no --logfile '' --pidfile ''",
                     self.kind.program()
                 ),
             },
@@ -83,7 +85,7 @@ impl<const IS_ASYNCHRONOUS: bool> Database for Replicas<IS_ASYNCHRONOUS> {
     }
 
     fn logs(&self) -> &'static [&'static str] {
-        &["mysql/error.log", "redis/redis.log"]
+        &["mysql/error.log", "redis/redis-server.log"]
     }
 }
 

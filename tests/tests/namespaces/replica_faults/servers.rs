@@ -7,7 +7,10 @@ use crm_tests::namespaces::{Laboratory, Options};
 use std::process::Command;
 
 /// Each node mounts its own disk here.
-const REDIS_AT: &str = "/run/lock/redis-data";
+pub(super) const REDIS_AT: &str = "/var/lib/redis";
+/// What docs/layouts/redis.md adds to the packaged `redis.conf`.
+const REDIS_LAYOUT: &str =
+    "bind * -::*\nrequirepass secret\nmasterauth secret\nrepl-ping-replica-period 1\n";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -34,17 +37,27 @@ pub(super) enum Damage {
     Restore,
 }
 
+/// `CRM_REDIS=valkey` chooses that server.
+fn flavour() -> String {
+    std::env::var("CRM_REDIS").unwrap_or("redis".to_owned())
+}
+
 impl Kind {
-    /// A cluster with the service `db`, whose servers keep every acknowledged write on disk.
+    /// A cluster with the service `db`.
     pub(super) fn install(self, options: Options, agent: Agent) -> Laboratory {
+        self.install_with(options, agent, "")
+    }
+
+    /// The same with further settings for Redis.
+    pub(super) fn install_with(self, options: Options, agent: Agent, more: &str) -> Laboratory {
         if self == Kind::Mariadb {
             return mariadb::installed(options, agent);
         }
         let mut lab = Laboratory::new(options);
-        let settings = format!(
-            "dir {REDIS_AT}\nlogfile redis.log\nappendonly yes\nappendfsync always\nrequirepass secret\n\
-             masterauth secret\nrepl-diskless-sync-delay 0\nrepl-ping-replica-period 1\n"
-        );
+        let packaged = std::fs::read_to_string(format!("/etc/{0}/{0}.conf", flavour()));
+        // Valkey's paths become those of Redis.
+        let packaged = packaged.expect("the packaged settings").replace("/valkey", "/redis");
+        let settings = [&packaged, REDIS_LAYOUT, more].concat();
         for node in TWO {
             self.mount_disk(&lab, node);
             std::fs::write(lab.node(node).disk.join("redis/redis.conf"), &settings)
@@ -70,10 +83,11 @@ impl Kind {
     }
 
     pub(super) fn mount_disk(self, lab: &Laboratory, node: &str) {
-        let both = format!("{}/redis {REDIS_AT}", lab.node(node).disk.display());
+        let folder = lab.node(node).disk.join("redis").display().to_string();
+        let mount = format!("for at in {REDIS_AT} /var/log/redis; do mount -B {folder} $at; done");
         match self {
             Kind::Mariadb => mariadb::mount_disk(lab, node),
-            Kind::Redis => shell(lab, node, &format!("mkdir -p {both}; mount --bind {both}")),
+            Kind::Redis => shell(lab, node, &format!("mkdir -p {folder}; {mount}")),
         }
     }
 
@@ -110,10 +124,11 @@ impl Kind {
         self.either(3306, 6379)
     }
 
-    /// `CRM_REDIS=valkey` chooses that server.
     pub(super) fn program(self) -> &'static str {
-        let is_valkey = std::env::var("CRM_REDIS").is_ok_and(|it| it == "valkey");
-        self.either("mariadbd", if is_valkey { "valkey-server" } else { "redis-server" })
+        self.either(
+            "mariadbd",
+            if flavour() == "valkey" { "valkey-server" } else { "redis-server" },
+        )
     }
 
     /// The command that connects to the server of the node on which it runs.
