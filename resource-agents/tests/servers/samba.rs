@@ -22,7 +22,7 @@ fn samba_serves_its_own_share_on_its_own_address_and_leaves_no_process() {
         let config = root.join("smb.conf");
         let text = format!(
             "[global]\nserver role = standalone server\nmap to guest = Bad User\nsmb1 unix extensions = no\n\
-             load printers = no\n[share]\npath = {}/share\nread only = no\nguest ok = yes\nsync always = yes\n",
+             load printers = no\n[share]\npath = {}/share\nread only = no\nguest ok = yes\n",
             root.display()
         );
         fs::write(&config, &text).expect("config");
@@ -100,6 +100,53 @@ fn samba_serves_its_own_share_on_its_own_address_and_leaves_no_process() {
         fs::remove_file(&config).expect("remove");
         samba.run("start").code(5).because("is its filesystem mounted");
         samba.run("validate").ok();
+    });
+}
+
+#[test]
+#[ignore = "needs samba, smbclient and loop devices: tests/run namespaces"]
+fn a_closed_file_is_on_the_disk_unless_the_configuration_says_otherwise() {
+    isolated(|directory| {
+        assert!(may_run("samba", Path::new("/usr/sbin/smbd").exists()));
+        tool("ip link set lo up");
+        let at = directory.display();
+        tool(&format!("mkfs.ext4 -q {at}/disk 32M"));
+        tool(&format!("mkdir {at}/volume {at}/after"));
+        tool(&format!("mount -o loop {at}/disk {at}/volume"));
+        tool(&format!("chmod 777 {at}/volume"));
+        fs::write(directory.join("note"), "a note\n").expect("note");
+        fs::write(directory.join("more.conf"), "Sync Always = no\n").expect("config");
+        let config = format!("{at}/two  spaces.conf");
+        let samba =
+            Resource::new("samba", directory, &[("config", &config), ("address", "127.0.0.1")]);
+
+        let include = format!("include = {at}/more.conf");
+        let settings = [
+            ("", "", true),
+            ("sync always = no", "", false),
+            ("", "sync always = no", false),
+            ("", include.as_str(), false),
+            ("strict sync = no", "", false),
+            ("sync always = no", "sync always = yes", true),
+        ];
+        for (name, (global, share, is_kept)) in settings.into_iter().enumerate() {
+            let text = format!(
+                "[global]\nmap to guest = Bad User\nload printers = no\n{global}\n\
+                 [share]\npath = {at}/volume\nread only = no\nguest ok = yes\n{share}\n"
+            );
+            fs::write(&config, text).expect("config");
+            samba.run("start").ok();
+            client("127.0.0.1", &format!("put {at}/note {name}")).expect("put");
+            // A power cut keeps what has reached the device.
+            tool(&format!("cp {at}/disk {at}/cut"));
+            samba.run("stop").ok();
+            tool(&format!("mount -o loop {at}/cut {at}/after"));
+            let found = fs::read_to_string(format!("{at}/after/{name}")).unwrap_or_default();
+            tool(&format!("umount {at}/after"));
+            tool(&format!("rm {at}/cut"));
+            assert_eq!(found == "a note\n", is_kept, "{global:?}, {share:?}");
+        }
+        tool(&format!("umount {at}/volume"));
     });
 }
 

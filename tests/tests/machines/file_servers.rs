@@ -47,7 +47,7 @@ if (!$file || !flock($file, LOCK_EX) || !fwrite($file, \"$row\\n\") || !fsync($f
 echo \"kept $row\\n\";
 ";
 
-/// `sync always`: what is acknowledged is on the disk.
+/// It lacks `sync always`, as Samba's packaged file does.
 const SMB: &str = "[global]
 server role = standalone server
 map to guest = Bad User
@@ -57,7 +57,6 @@ disable spoolss = yes
 path = /data1/samba/share
 read only = no
 guest ok = yes
-sync always = yes
 ";
 
 /// One program for each protocol: writes one number after the other and notes those that were acknowledged, and when.
@@ -103,6 +102,12 @@ while True:
         time.sleep(0.1)
 "#;
 
+/// Stores and closes 20 files of up to 400 kB on a share.
+const CLOSE_FILES: &str = "cd /root && mkdir closed && for n in $(seq 20); do \
+    head -c $((n * 20000)) /dev/urandom >closed/$n; done && \
+    smbclient -N -c 'prompt; recurse; mput closed'";
+const CHECKSUMS: &str = "md5sum closed/*";
+
 const KINDS: [&str; 3] = ["web", "nfs", "smb"];
 
 /// I8 for files: the client's programs are started once, and every write that was
@@ -134,7 +139,15 @@ fn i8_web_nfs_and_samba_go_on_after_a_move_and_a_power_cut() {
     let left = light.node("alpha").run(left).unwrap().text;
     assert_eq!(left, "", "left behind on alpha");
 
-    disturb(&mut light, "power cut", |light| light.node("beta").power_cut().unwrap());
+    disturb(&mut light, "power cut", |light| {
+        // Another program's `fsync` commits the journal, but not the data of these files.
+        light.client.ok(&format!("{CLOSE_FILES} //{SERVICE}/share")).unwrap();
+        light.node("beta").power_cut().unwrap();
+    });
+    let stored = light.client.ok(&format!("cd /root && {CHECKSUMS}")).unwrap();
+    let found = light.node("alpha").ok(&format!("cd /data1/samba/share && {CHECKSUMS}")).unwrap();
+    assert_eq!(stored.lines().count(), 20, "{stored}");
+    assert_eq!(found, stored, "the power cut has lost files that were closed");
     assert_held(light.node("alpha"));
     let kept = assert_kept(&mut light, "alpha");
     println!("after the power cut {kept} on alpha");
@@ -264,7 +277,7 @@ fn assert_kept(light: &mut Light, node: &str) -> String {
             "nfs" => "cat /data1/export/rows",
             // A file that is empty has no number in it.
             _ => {
-                "cd /data1/samba/share && for file in *; do [ \"$(cat $file)\" = $file ] && echo $file; done; true"
+                "cd /data1/samba/share && for file in *; do [ -f $file ] && [ \"$(cat $file)\" = $file ] && echo $file; done; true"
             }
         };
         let there = light.node(node).ok(there).unwrap();
