@@ -15,6 +15,9 @@ const ACTIONS: [(&str, &[&str]); 3] =
 
 const ONE_LEVEL: &str = "only the most frequent monitor of an OCF agent keeps its check level";
 const ALWAYS_RECOVERED: &str = "every copy is monitored, and one that fails is restarted, or replaced as the primary; its node stays in service";
+const MONITORED: &str = "Pacemaker does not monitor it, but crm does, and restarts it if it fails";
+const START_IGNORED: &str = "`on_fail: ignore` also applies to a failed start, after which the \
+    group runs without this resource; remove it to have the group moved";
 
 /// The form into which a primitive is imported. Each form reacts differently to failures.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -155,11 +158,9 @@ pub(super) fn translate<'a>(
     }
     monitors.sort_by_key(|(interval, ..)| interval.micros);
     let Some(((interval, _, first), others)) = monitors.split_first() else {
-        if form == Form::Managed {
-            return notes.push(resource.at.changed(ALWAYS_RECOVERED));
-        }
-        notes.push(resource.at.note("Pacemaker does not monitor it; remove `on_fail: ignore` to have it restarted after a failure, and its group moved after a failed start"));
-        return resource.params.push(("on_fail".to_owned(), "ignore".into()));
+        // `on_fail: ignore` would also excuse a failed start, which Pacemaker does not.
+        let difference = if form == Form::Managed { ALWAYS_RECOVERED } else { MONITORED };
+        return notes.push(resource.at.changed(difference));
     };
     resource.params.push(("interval".to_owned(), interval.text.as_str().into()));
     if let Some((level, at)) = first.check_level().filter(|_| resource.agent.starts_with("ocf:")) {
@@ -214,6 +215,7 @@ fn on_fail(monitor: &Operation<'_>, form: Form, notes: &mut Vec<Finding>) -> Opt
         "fence" | "standby" if form == Form::Everywhere => {
             (None, "the copy is restarted, and its node stays in service")
         }
+        "ignore" if form == Form::Group => (Some("ignore"), START_IGNORED),
         "ignore" => return Some("ignore"),
         "block" => return Some("block"),
         "stop" => (Some("block"), "the resource is not restarted, but it is not stopped either"),
