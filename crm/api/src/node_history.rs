@@ -179,8 +179,11 @@ pub(crate) fn update(
         | EventData::StoppedInMaintenance { group, resource, .. } => {
             it.failed_resources.insert(group.clone(), resource.clone());
         }
+        // Another resource of the group may still be down.
+        EventData::ResourceRecovered { group, resource, .. } => {
+            it.failed_resources.retain(|of, failed| (of, &*failed) != (group, resource));
+        }
         EventData::ResourceRestarting { group, .. }
-        | EventData::ResourceRecovered { group, .. }
         | EventData::GroupBlocked { group, .. }
         | EventData::GroupFailed { group, .. } => {
             it.failed_resources.remove(group);

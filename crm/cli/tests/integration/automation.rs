@@ -115,3 +115,25 @@ fn verify_fails_and_names_the_faults_that_exceed_max_outage() {
     // A limit that was not tested is not met.
     assert_ne!(parsed(&verify("1h", &["--time=0"]), 1)["max_outage"][0]["untried"], 0);
 }
+
+#[test]
+fn an_ignored_failure_of_a_start_is_a_problem_until_the_resource_starts() {
+    let resources = "ocf:test:switch: {on_fail: ignore}, process: sleep 600";
+    let machine = Machine::start(&format!("  web: {{resources: [{resources}]}}\n"));
+    let is_reported = |machine: &Machine| {
+        said(&machine.crm(&["status", "--json"])).contains("\"resource-failed\"")
+    };
+    machine.wait_for("web", "running");
+    assert!(!is_reported(&machine));
+
+    machine.crm(&["stop", "--yes", "web"]);
+    machine.write("broken", "");
+    machine.crm(&["start", "--yes", "web"]);
+    machine.wait_for("web", "running");
+    machine.wait("the problem", is_reported);
+    assert!(!machine.crm(&["status", "--check"]).status.success());
+
+    machine.remove("broken");
+    assert!(machine.crm(&["clear", "web"]).status.success());
+    machine.wait("the start", |it| it.home.join("up-web").exists() && !is_reported(it));
+}

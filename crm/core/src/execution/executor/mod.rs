@@ -318,6 +318,10 @@ impl Executor {
 
     /// Carries out step after step until no group needs one.
     fn settle(&mut self, now: Time) {
+        let is_changing = |phase| matches!(phase, GroupPhase::Starting | GroupPhase::Stopping);
+        let changing = self.groups.values().filter(|it| is_changing(it.announced));
+        let changing = Vec::from_iter(changing.map(|it| it.id.clone()));
+
         if review_order(&mut self.groups) {
             // Log that a base runs before logging that its dependents start.
             let running = self.groups.values_mut().filter(|it| it.phase() == GroupPhase::Running);
@@ -332,6 +336,10 @@ impl Executor {
             if !review_order(&mut self.groups) {
                 break;
             }
+        }
+        let changed = changing.iter().filter_map(|id| self.groups.get(id));
+        for group in changed.filter(|it| it.announced == GroupPhase::Running) {
+            group.report_ignored_failures(&mut self.outputs);
         }
         freeze_followers(&mut self.groups, now, &mut self.outputs);
 

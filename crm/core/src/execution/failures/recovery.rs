@@ -116,6 +116,17 @@ impl GroupState {
         }
     }
 
+    /// Names the resources that a group lacks although it was just reported as running. To a
+    /// reader of the history, that report has ended all earlier failures.
+    pub(crate) fn report_ignored_failures(&self, outputs: &mut Outputs) {
+        let failed = self.resources.iter().filter(|it| it.phase == ResourcePhase::Failed);
+        for failed in failed.filter(|it| it.response == FailureResponse::Ignore) {
+            let (group, resource) = (self.id.clone(), failed.spec.id.clone());
+            let reason = format!("{group} runs without {resource}, which has `on_fail: ignore`");
+            outputs.event(EventData::ResourceFailed { group, resource, reason });
+        }
+    }
+
     fn may_restart(&mut self, now: Time) -> bool {
         let window = self.restart.window;
         while self.restarted.front().is_some_and(|first| now.since(*first) >= window) {

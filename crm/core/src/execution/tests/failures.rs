@@ -4,6 +4,22 @@ use super::script::{UP, check};
 use crate::data::packet::FailureKind;
 
 #[test]
+fn an_ignored_failure_is_reported_again_whenever_the_group_runs_without_the_resource() {
+    check(
+        "groups g: a=ignore b => a status, b status
+         a status not-running =>
+         b status not-running =>
+         want run => a start, !group-starting
+         a start failed => !resource-failed, b start
+         b start done => !group-running, !resource-failed [running]
+         changed b => b status
+         b status not-running => !resource-failed, !resource-restarting, b stop
+         b stop done => unwatch b, b start
+         b start done => !group-running, !resource-failed [running]",
+    );
+}
+
+#[test]
 fn a_failed_start_stops_what_was_started_and_leaves_the_rest_to_the_coordinator() {
     let mut bench = check(
         "groups g: a b c => a status, b status, c status
