@@ -4,6 +4,7 @@
 mod addresses;
 pub mod drbd_host;
 pub mod fence_wiring;
+mod nfs_exports;
 mod volumes;
 
 use crate::machine::networks::own_addresses;
@@ -50,7 +51,8 @@ fn first_fault(cluster: &Cluster, group: &Group, drbd: &Configuration) -> Option
             return None;
         }
         let (reason, help) = volumes::of_resource(cluster, group, index, drbd)
-            .or_else(|| drbd_host::of_promoted(drbd, resource))?;
+            .or_else(|| drbd_host::of_promoted(drbd, resource))
+            .or_else(|| nfs_exports::of_resource(cluster, group, resource))?;
         Some(SetupFault { resource: Some(name), reason, help })
     })
 }
