@@ -44,7 +44,7 @@ pub fn deliver(spec: &AlertSpec, alert: &Alert) -> Result<(), Undelivered> {
             };
             command.envs(variables(alert, spec.recipient.as_deref().unwrap_or_default()));
             let mut finished = run(command, "")?;
-            let redactor = Redactor::new(secrets_of("command", line));
+            let redactor = Redactor::of_secrets(secrets_of("command", line));
             let output = child::one_line(&redactor.redact(&std::mem::take(&mut finished.output)));
             let reason = format!("it failed: {}", finished.summary());
             finished.succeeded().ok_or(Undelivered { reason, output })
@@ -53,7 +53,8 @@ pub fn deliver(spec: &AlertSpec, alert: &Alert) -> Result<(), Undelivered> {
             let program = std::env::var_os("CRM_SENDMAIL").unwrap_or("/usr/sbin/sendmail".into());
             let mut command = Command::new(program);
             command.args(["-t", "-oi"]);
-            let finished = run(command, &mail(address, alert))?;
+            let mut finished = run(command, &mail(address, alert))?;
+            finished.output = Redactor::of_secrets([]).redact(&finished.output);
             let reason = format!("sendmail failed: {}", finished.summary());
             finished.succeeded().ok_or(reason.into())
         }

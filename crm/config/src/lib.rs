@@ -51,8 +51,8 @@ pub use pauses::{AfterPause, PauseLimit, pause_limits};
 pub use power_loss::{loses_power_with, uncovered_power_loss};
 pub use read::{AlertKind, AlertSpec, AlertTo, Hook, HookFormat, HookHeaders, alerts};
 pub use redact::{
-    ChangedValue, Redacted, Redactor, changed_values, is_redacted, redact, secrets_in, secrets_of,
-    without_secrets,
+    ChangedValue, Redacted, Redactor, SecretFile, changed_values, is_redacted, redact, secrets_in,
+    secrets_of, without_secrets,
 };
 pub use rules::{
     BootEntry, Here, MeasuredGap, Mismatch, StartedAtBoot, UnfitWatchdog,

@@ -96,7 +96,7 @@ impl ReportSource {
             };
             files.insert(name.to_owned(), text);
         }
-        (files, ReportRedactor(Redactor::new(secrets)))
+        (files, ReportRedactor(Redactor::of_secrets([]).with(secrets)))
     }
 
     /// The configuration of the cluster that this node belongs to, from its daemon or else from its

@@ -47,7 +47,7 @@ const CHARS_MAX: usize = 240;
 #[must_use]
 pub fn ocf_exit_reason(output: &str) -> Option<String> {
     let text = output.lines().find_map(|line| line.strip_prefix(OCF_EXIT_REASON))?.trim();
-    (!text.is_empty()).then(|| text.chars().take(CHARS_MAX).collect())
+    (!text.is_empty()).then(|| shortened(text, CHARS_MAX))
 }
 
 /// The first line that reports an error, with the lines that continue it.
@@ -70,7 +70,16 @@ pub fn first_error(output: &str) -> Option<String> {
         let Some(more) = detail.or(text.ends_with(':').then_some(line)) else { break };
         text = format!("{text} {more}");
     }
-    Some(text.chars().take(CHARS_MAX).collect())
+    Some(shortened(&text, CHARS_MAX))
+}
+
+/// At most `chars_max` characters. A cut is marked, so that a part of a secret before it is masked.
+#[must_use]
+pub fn shortened(text: &str, chars_max: usize) -> String {
+    match text.chars().nth(chars_max) {
+        Some(_) => text.chars().take(chars_max.saturating_sub(1)).chain(['…']).collect(),
+        None => text.to_owned(),
+    }
 }
 
 /// Removes a terminal's control sequences, such as `ESC [ 31 m`.

@@ -134,9 +134,19 @@ fn authenticate(attempt: &Attempt<'_>, login: &Zeroizing<String>) -> Result<Sess
     let token = match post(attempt, "auth/authenticate", None, login)? {
         Ok(response) => Some(response["token"].as_str().ok_or_else(not_etcd)?.to_owned().into()),
         Err(Refusal { code: Some(FAILED_PRECONDITION), .. }) => None,
-        Err(refusal) => return Err(refusal.failure),
+        Err(Refusal { failure, .. }) => return Err(without_password(failure, login)),
     };
     Ok(Session { login: login.clone(), token })
+}
+
+/// A proxy in front of etcd may quote the request that it refuses.
+fn without_password(failure: Failure, login: &str) -> Failure {
+    let login: Value = serde_json::from_str(login).unwrap_or_default();
+    let password = quoted(login["password"].as_str().unwrap_or_default());
+    match password.is_empty() {
+        true => failure,
+        false => failure.kind.because(failure.detail.replace(&password, "***")),
+    }
 }
 
 fn post(

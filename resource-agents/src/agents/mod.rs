@@ -18,6 +18,8 @@ pub(crate) mod tomcat;
 mod validate_command;
 pub(crate) mod vip;
 
+pub use crate::supervised::environment::read_configured_file;
+
 use crate::contract::{Call, Exit, Failure, Outcome, Parameters};
 use crate::metadata::{MetaData, SettingsCheck, SettingsFault};
 

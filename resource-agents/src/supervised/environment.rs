@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::user::User;
 use super::{shell_words, untrusted_paths};
 use crate::contract::Failure;
 use crate::shared::syscall::Credentials;
@@ -46,6 +47,21 @@ pub(crate) fn from_file(
         }
     };
     parse(&text).map_err(|(line, what)| Failure::configured(format!("{path}, line {line}: {what}")))
+}
+
+/// Reads a file that the configuration names, with the precautions of an agent for this `user`.
+#[must_use]
+pub fn read_configured_file(path: &str, user: Option<&str>) -> Option<String> {
+    let read =
+        |owner: Option<&Credentials>| untrusted_paths::read(Path::new(path), MAX_FILE_SIZE, owner);
+    let bytes = match read(None) {
+        // Looking up a user may ask a directory server, so it comes second.
+        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
+            read(Some(&User::find(user?).ok()?.credentials))
+        }
+        bytes => bytes,
+    };
+    Some(crm_text::decode(&bytes.ok()?))
 }
 
 fn parse(text: &str) -> Result<Vec<(String, String)>, (usize, String)> {

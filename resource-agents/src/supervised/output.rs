@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crm_linux::error_line::first_error;
+use crm_linux::error_line::{first_error, shortened};
 
 use super::untrusted_paths;
 use crate::contract::Context;
@@ -43,7 +43,7 @@ pub(crate) fn since(file: &File, from: u64) -> String {
 pub(crate) fn last_line(file: &File, from: u64) -> Option<String> {
     let (_, tail) = written(file, from);
     let line = tail.lines().map(str::trim).rfind(|line| !line.is_empty())?;
-    Some(line.chars().take(LINE_CHARS_MAX).collect())
+    Some(shortened(line, LINE_CHARS_MAX))
 }
 
 /// The beginning and the end of what was written after offset `from`.

@@ -178,6 +178,42 @@ fn messages_are_masked_for_all_while_a_node_of_an_older_release_would_pass_them_
 }
 
 #[test]
+fn the_values_of_a_file_are_masked_in_the_output_of_every_program() {
+    let machine = Machine::start(PLAIN);
+    machine.wait_for("web", "running");
+    let home = machine.home.display();
+    machine.write("shop.env", "DB_PASSWORD=swordfish\nLICENCE=Zq7mK2vXw9Lp\nPORT=80\nTLS=true\n");
+    // The agent cuts the second line off inside the password.
+    let script = format!(
+        "#!/bin/sh\n. {home}/shop.env\n\
+         echo \"$1 failed: $DB_PASSWORD $LICENCE $PORT $TLS amqp://app:tiger@mq:\"\n\
+         [ $1 != server ] || echo \"$(printf %0166d 0) $DB_PASSWORD\"\nexit 1\n"
+    );
+    machine.program("shop", &script);
+    let more = format!(
+        "checks: {{probe: {{command: {home}/shop probe}}}}\ngroups:\n  \
+         hooked: {{resources: [process: sleep 600], after_start: {home}/shop hook}}\n  \
+         checked: {{resources: [process: sleep 601], needs: [probe]}}\n  \
+         shop: {{resources: [process: {{command: {home}/shop server, settle: 10s, \
+         environment_file: {home}/shop.env}}]}}"
+    );
+    machine.write("new.yaml", &succeed(&machine, &["config"]).replace("groups:", &more));
+    machine.crm(&["apply", "--yes", &format!("{home}/new.yaml")]);
+
+    let log = || fs::read_to_string(machine.home.join("log")).expect("the log");
+    for program in ["server", "hook", "probe"] {
+        let line = format!("{program} failed: *** *** 80 true amqp://app:***@mq");
+        machine.wait(&line, |_| log().contains(&line));
+    }
+    assert!(log().contains("0 ***…"), "{}", log());
+    let mut shown = log() + &report(&machine, "report", "5s").into_values().collect::<String>();
+    shown.extend(["status", "events"].map(|it| said(&machine.crm(&[it, "--json"]))));
+    for part in ["swor", "Zq7m", "tiger"] {
+        assert!(!shown.contains(part), "{part}: {shown}");
+    }
+}
+
+#[test]
 fn a_role_is_read_from_unmasked_output() {
     let service = "services:\n  db: {observe: {command: PASSWORD=primary echo primary}}\n";
     let machine = Machine::start(&format!("{PLAIN}{service}"));

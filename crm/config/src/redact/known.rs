@@ -99,7 +99,7 @@ fn search_tree<'t>(
     }
 }
 
-fn secrets_at(path: &[&str], value: &str) -> Vec<String> {
+pub(super) fn secrets_at(path: &[&str], value: &str) -> Vec<String> {
     match path {
         // The key of a web hook may be misspelt.
         ["alerts", key]
@@ -195,7 +195,7 @@ fn password_argument<'a>(program: &str, word: &'a str, next: &'a str) -> Option<
 }
 
 /// Splits at white space outside quotes, and removes the quotes.
-fn shell_words(line: &str) -> Vec<String> {
+pub(super) fn shell_words(line: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
     for letter in line.chars() {
         match quote {
@@ -246,6 +246,11 @@ fn is_secret(name: &str, value: &str) -> bool {
 /// Whether a value of this name may be a secret: `password`, `--key`, but not `key_file`.
 pub(super) fn names_secret(name: &str) -> bool {
     meaning(name) != Meaning::Other
+}
+
+/// Whether a value of this name is a secret, whatever it looks like: `password`, but not `key`.
+pub(super) fn is_secret_name(name: &str) -> bool {
+    meaning(name) == Meaning::Secret
 }
 
 #[derive(PartialEq, Eq)]

@@ -7,11 +7,14 @@
 //! A redacted text is written anew from its tree, so comments are dropped: they may hold old passwords.
 
 mod changed_values;
+mod files;
 pub(crate) mod known;
+mod output;
 mod redactor;
 mod values;
 
 pub use changed_values::{ChangedValue, changed_values};
+pub use files::SecretFile;
 pub use known::{secrets_in, secrets_of};
 pub use redactor::Redactor;
 

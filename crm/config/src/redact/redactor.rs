@@ -1,13 +1,17 @@
 //! Replaces given values in any text.
 
+use super::output::secrets_in_line;
 use crm_collections::{SortedMap, SortedSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 pub(super) const BLANK: &str = "***";
 /// A shorter value is replaced only as a whole word, because it occurs inside too many other words.
 const WHOLE_WORD_BELOW: usize = 4;
 /// A message may have been cut off inside a value. A remainder of this length is replaced too.
 const REMAINDER_BYTES_MIN: usize = 8;
+/// The same for a remainder that consists of plain words, and could be a part of a sentence.
+const PLAIN_REMAINDER_BYTES_MIN: usize = 12;
 
 /// A set of values to mask.
 #[derive(Clone, Default)]
@@ -15,6 +19,9 @@ pub struct Redactor {
     /// Indexed by their first bytes, so that a long history is searched in one pass.
     long: SortedMap<[u8; WHOLE_WORD_BELOW], SortedSet<String>>,
     short: SortedSet<String>,
+    /// The shortest parts of the secrets that are masked wherever they occur. Sorted.
+    fragments: Arc<[String]>,
+    finds_patterns: bool,
 }
 
 impl std::fmt::Debug for Redactor {
@@ -26,16 +33,33 @@ impl std::fmt::Debug for Redactor {
 impl Redactor {
     #[must_use]
     pub fn new(values: impl IntoIterator<Item = String>) -> Redactor {
-        let mut redactor = Redactor::default();
-        for value in values.into_iter().filter(|value| !value.is_empty()) {
-            match value.as_bytes().first_chunk() {
-                Some(start) => redactor.long.entry(*start).or_default().insert(value),
-                None => redactor.short.insert(value),
-            };
-        }
-        redactor
+        Redactor::default().with(values)
     }
 
+    /// For the output of programs. It also masks parts of these secrets, and other secrets that it
+    /// recognises by a pattern, such as the password in a URL.
+    #[must_use]
+    pub fn of_secrets(secrets: impl IntoIterator<Item = String>) -> Redactor {
+        let secrets = Vec::from_iter(secrets);
+        let fragments = secrets.iter().flat_map(|it| fragments(it)).map(|(_, it)| it.to_owned());
+        let mut fragments = Vec::from_iter(fragments);
+        fragments.sort_unstable();
+        Redactor { fragments: fragments.into(), finds_patterns: true, ..Redactor::new(secrets) }
+    }
+
+    /// Adds values.
+    #[must_use]
+    pub fn with(mut self, values: impl IntoIterator<Item = String>) -> Redactor {
+        for value in values.into_iter().filter(|value| !value.is_empty()) {
+            match value.as_bytes().first_chunk() {
+                Some(start) => self.long.entry(*start).or_default().insert(value),
+                None => self.short.insert(value),
+            };
+        }
+        self
+    }
+
+    /// Whether it has no values.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.long.is_empty() && self.short.is_empty()
@@ -87,8 +111,38 @@ impl Redactor {
             });
             found.extend(words);
         }
+        if !self.fragments.is_empty() {
+            let is_known = |part| self.fragments.binary_search_by(|it| it.as_str().cmp(part));
+            let known = fragments(text).filter(|(_, part)| is_known(*part).is_ok());
+            found.extend(known.map(|(at, part)| at..at + part.len()));
+        }
+        let mut at = 0;
+        for line in text.split_inclusive('\n').filter(|_| self.finds_patterns) {
+            let places = Redactor::new(secrets_in_line(line)).find(line);
+            found.extend(places.into_iter().map(|place| at + place.start..at + place.end));
+            at += line.len();
+        }
         found
     }
+}
+
+/// For each position, the shortest part that does not occur in another text by chance.
+fn fragments(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    text.char_indices().filter_map(|(at, _)| {
+        let part = |bytes| text.get(at..).filter(|it| it.len() >= bytes).map(|it| start(it, bytes));
+        let short = part(REMAINDER_BYTES_MIN).filter(|it| !is_plain(it));
+        Some((at, short.or_else(|| part(PLAIN_REMAINDER_BYTES_MIN))?))
+    })
+}
+
+fn start(text: &str, bytes: usize) -> &str {
+    &text[..text.ceil_char_boundary(bytes)]
+}
+
+/// A number, or words that have a capital at most at their beginning.
+fn is_plain(text: &str) -> bool {
+    let has_inner_capital = text.chars().skip(1).any(char::is_uppercase);
+    !text.contains(char::is_alphabetic) || !(has_inner_capital || text.contains(char::is_numeric))
 }
 
 /// The length of `value`, or of what a cut has left of it, at the start of `text`.
@@ -99,7 +153,8 @@ fn matched_bytes(text: &str, value: &str) -> Option<usize> {
     let is_remainder = common.len() >= REMAINDER_BYTES_MIN
         && common.contains(|it: char| it.is_ascii_digit() || it.is_uppercase())
         && (after.is_empty() || after.starts_with([')', ';', '.']));
-    (common == value || after.starts_with('…') || is_remainder).then_some(common.len())
+    let is_marked = after.starts_with('…') || (after.starts_with("...") && !is_plain(common));
+    (common == value || is_marked || is_remainder).then_some(common.len())
 }
 
 #[cfg(test)]
@@ -119,5 +174,18 @@ mod tests {
             assert_eq!(redactor.redact(text), shown);
         }
         assert_eq!(redactor.redact_tail("ter2 is wrong\nhunter2", true), "*** is wrong\n***");
+    }
+
+    #[test]
+    fn a_part_of_a_secret_is_masked_unless_it_is_a_word() {
+        let secrets = ["Zq7mK2vXw9Lp", "correcthorsebattery", "Password2024", "postgres1"];
+        let redactor = Redactor::of_secrets(secrets.map(str::to_owned));
+        for (text, shown) in [
+            ("Zq7mK2vXw or mK2vXw9Lp or q7mK2vXw9 is wrong", "*** or *** or *** is wrong"),
+            ("tried Zq7mK... and correcthorseba again", "tried ***... and *** again"),
+            ("Password of postgres not correct...", "Password of postgres not correct..."),
+        ] {
+            assert_eq!(redactor.redact(text), shown);
+        }
     }
 }

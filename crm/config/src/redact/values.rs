@@ -150,13 +150,13 @@ fn is_name(text: &str) -> bool {
     letters().all(|it| it.is_ascii_lowercase()) || letters().all(|it| it.is_ascii_uppercase())
 }
 
-fn is_ordinary_word(text: &str) -> bool {
+pub(super) fn is_ordinary_word(text: &str) -> bool {
     let rest = text.strip_prefix(|it: char| it.is_ascii_uppercase()).unwrap_or(text);
     text.len() <= ORDINARY_LETTERS_MAX && rest.chars().all(|it| it.is_ascii_lowercase())
 }
 
 /// A path, an address, a switch, a shell's operator, or a small number with its unit.
-fn is_harmless(value: &str) -> bool {
+pub(super) fn is_harmless(value: &str) -> bool {
     let top = value.strip_prefix('/').and_then(|path| path.split('/').next());
     let is_path = top.is_some_and(|top| !top.contains(char::is_uppercase))
         && value.chars().all(|it| it.is_alphanumeric() || "/-_.".contains(it));

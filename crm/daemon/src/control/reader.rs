@@ -3,7 +3,6 @@
 
 use crate::masking::{Masking, json};
 use crm_api::{ApiError, Reply, ReplyLine, encode};
-use crm_config::Redactor;
 use crm_core::data::compat;
 use crm_core::data::status::event::EventData;
 
@@ -32,6 +31,7 @@ impl Reader {
     /// The line that this reader gets.
     pub(super) fn encode(self, mut reply: Reply, masking: &Masking) -> Result<Vec<u8>, ApiError> {
         let is_administrator = self == Reader::Administrator;
+        let is_status = matches!(reply, Reply::Status(_));
         let needs_masking = match &mut reply {
             Reply::Config(config) if self == Reader::Restricted => {
                 let masks = masking.current();
@@ -60,15 +60,14 @@ impl Reader {
         if !needs_masking {
             return Ok(line);
         }
-        let (masks, text) = (masking.current(), String::from_utf8_lossy(&line));
-        Ok(if is_administrator && !masks.secrets.is_empty() {
-            let known = Redactor::new(masks.secrets.clone());
-            json::mask(&text, &known, |keys, _| is_attribute(keys)).into_bytes()
-        } else if !is_administrator && !masks.broad.is_empty() {
-            json::mask(&text, &masks.broad, is_message).into_bytes()
-        } else {
-            line
-        })
+        let (masks, mut text) = (masking.current(), String::from_utf8_lossy(&line));
+        if is_status {
+            text = json::mask(&text, &masks.known, |keys, _| is_attribute(keys)).into();
+        }
+        if !is_administrator && !masks.broad.is_empty() {
+            text = json::mask(&text, &masks.broad, is_message).into();
+        }
+        Ok(text.into_owned().into_bytes())
     }
 }
 
@@ -91,6 +90,7 @@ fn is_message(keys: &[&str], value: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_config::Redactor;
 
     #[test]
     fn a_value_is_masked_in_messages_but_not_in_what_clients_decide_on() {

@@ -380,7 +380,8 @@ async fn conclude(
 ) -> CallResult {
     let action = operation.action;
     let (raw_output, dropped) = (running.output.tail.text(), running.output.tail.dropped());
-    let redactor = Redactor::of_resource(&operation.spec, &context.masking);
+    let printed = (raw_output.as_str(), &running.output.fd3);
+    let redactor = Redactor::of_call(operation, printed, &context.masking).await;
     let output = redactor.redact(raw_output.clone(), dropped > 0);
     log_output(operation, &output, dropped);
     let mut fd3 = std::mem::take(&mut running.output.fd3);

@@ -4,11 +4,12 @@
 //! The broad rule is applied later, when the reader is known (`control/reader.rs`). A message
 //! outlives the configuration whose values it repeats, so those values are remembered.
 
+mod files;
 pub(crate) mod json;
 
 use crate::store::replace_file;
 use crm_collections::SortedSet;
-use crm_config::{AlertSpec, Redactor};
+use crm_config::{AlertSpec, Redactor, SecretFile};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,6 +18,8 @@ use std::{fmt, io};
 const FILE: &str = "masked-values";
 /// Beyond this, the values that have been out of use for longest are forgotten.
 const REMEMBERED_BYTES_MAX: usize = 512 * 1024;
+/// The same for the values of files. The index of their parts takes some fifty times as much.
+const FILE_SECRETS_BYTES_MAX: usize = 128 * 1024;
 /// The protocol version from which a node masks messages for its own readers.
 pub(crate) const READER_MASKING_MINOR: u8 = 6;
 
@@ -26,15 +29,20 @@ pub(crate) struct Masking {
     state: Arc<Mutex<State>>,
     /// This flag is outside the lock, because the event loop sets it after every input.
     has_older_node: Arc<AtomicBool>,
+    last_reading: Arc<files::LastReading>,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct Masks {
     /// The known secrets of the configuration in force.
-    pub(crate) secrets: Vec<String>,
+    secrets: Vec<String>,
+    /// The files of secrets that it names.
+    files: Vec<SecretFile>,
+    /// Masks those secrets, the values of such files, and the patterns of other secrets.
+    pub(crate) known: Redactor,
     /// What else the broad rule hides in it.
     pub(crate) hidden: Vec<String>,
-    /// Masks both, and what the rule hid in earlier configurations.
+    /// Masks `secrets`, `hidden`, and what the rule hid in earlier configurations.
     pub(crate) broad: Redactor,
     /// The configuration for restricted users, if it differs from the one in force.
     pub(crate) restricted_config: Option<String>,
@@ -48,6 +56,13 @@ struct State {
     /// Newest first.
     remembered: Vec<String>,
     is_unsaved: bool,
+    /// Newest first. A program may still use a value that its file no longer has. These values are
+    /// never saved or sent.
+    file_secrets: Vec<String>,
+    /// The files that are being read.
+    open_files: SortedSet<String>,
+    /// `masks.known` has all secrets.
+    is_indexed: bool,
     masks: Arc<Masks>,
 }
 
@@ -59,7 +74,25 @@ impl State {
             masks.restricted_config = crm_config::without_secrets(&text);
             masks.recipient_ids = crm_config::alerts(&text).iter().map(AlertSpec::id).collect();
             (masks.secrets, masks.hidden) = (redacted.secrets, redacted.hidden.clone());
+            masks.files = SecretFile::of_config(&text);
+            self.is_indexed = false;
             self.remember(redacted.hidden);
+        }
+    }
+
+    fn index_secrets(&mut self) {
+        if !std::mem::replace(&mut self.is_indexed, true) {
+            let masks = Arc::make_mut(&mut self.masks);
+            let secrets = masks.secrets.iter().chain(&self.file_secrets);
+            masks.known = Redactor::of_secrets(secrets.cloned());
+        }
+    }
+
+    fn learn(&mut self, secrets: Vec<String>) {
+        if secrets.iter().any(|secret| !self.file_secrets.contains(secret)) {
+            let secrets = newest(secrets, &self.file_secrets, FILE_SECRETS_BYTES_MAX);
+            self.is_indexed &= secrets == self.file_secrets;
+            self.file_secrets = secrets;
         }
     }
 
@@ -69,20 +102,25 @@ impl State {
         let masks = Arc::make_mut(&mut self.masks);
         let known = Redactor::new(masks.secrets.clone());
         values.retain(|value| known.find(value).is_empty());
-
-        values.extend(self.remembered.iter().cloned());
-        let (mut seen, mut bytes) = (SortedSet::new(), 0);
-        values.retain(|value| seen.insert(value.clone()));
-        values.retain(|value| {
-            bytes += value.len();
-            bytes <= REMEMBERED_BYTES_MAX
-        });
+        let values = newest(values, &self.remembered, REMEMBERED_BYTES_MAX);
 
         masks.broad =
             Redactor::new(values.iter().chain(&masks.secrets).chain(&masks.hidden).cloned());
         self.is_unsaved |= values != self.remembered;
         self.remembered = values;
     }
+}
+
+/// `values`, and as many of the `earlier` ones as fit.
+fn newest(mut values: Vec<String>, earlier: &[String], bytes_max: usize) -> Vec<String> {
+    values.extend_from_slice(earlier);
+    let (mut seen, mut bytes) = (SortedSet::new(), 0);
+    values.retain(|value| seen.insert(value.clone()));
+    values.retain(|value| {
+        bytes += value.len();
+        bytes <= bytes_max
+    });
+    values
 }
 
 impl Masking {
@@ -98,6 +136,7 @@ impl Masking {
     pub(crate) fn current(&self) -> Arc<Masks> {
         let mut state = self.state();
         state.read_configs();
+        state.index_secrets();
         state.masks.clone()
     }
 

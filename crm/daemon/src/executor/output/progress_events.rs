@@ -1,7 +1,7 @@
 //! Turns an agent's side reports into events, so that every node can show them: the progress of a
 //! slow call, and that a resource is degraded.
 
-use super::redact::Redactor;
+use super::redact::{Redactor, read_secret_files};
 use crate::event_sender::{EventSender, Notice};
 use crate::executor::CallContext;
 use crm_collections::SortedMap;
@@ -46,6 +46,7 @@ pub(in crate::executor) fn report(
             loop {
                 tokio::time::sleep(pause).await;
                 let Some(line) = progress.take() else { continue };
+                read_secret_files(&operation.spec.params, &masking).await;
                 let message = Redactor::of_resource(&operation.spec, &masking).redact(line, false);
                 let (group, resource) = (operation.group.clone(), operation.resource.clone());
                 let action = operation.action.as_str().to_owned();

@@ -4,15 +4,34 @@
 use super::fd3_reader::Fd3Reader;
 use crate::masking::Masking;
 use crm_collections::SortedMap;
-use crm_config::{secrets_in, secrets_of};
+use crm_config::{SecretFile, secrets_in, secrets_of};
+use crm_core::data::operation::{Action, Operation};
 use crm_core::model::Resource;
+use std::time::Duration;
 
 /// The attributes that hold sentences, without a number such as that of `risk_0`.
 const MESSAGES: &str = "busy degraded frozen in_use misnamed needs_restart note outside problem query repair risk \
     settings_fault unchecked unfit warning wrong_replica";
 
-/// Masks the secrets of one program, and those of the whole configuration.
-#[derive(Clone, Debug, Default)]
+/// How long a result waits for a file of secrets whose disk hangs.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Reads the files of secrets. Call it before masking the output of a program with these
+/// parameters.
+pub(in crate::executor) async fn read_secret_files(
+    params: &SortedMap<String, String>,
+    masking: &Masking,
+) {
+    masking.read_files(SecretFile::among(params), READ_TIMEOUT).await;
+}
+
+fn is_message(attribute: &str) -> bool {
+    let name = attribute.trim_end_matches(|it: char| it.is_ascii_digit() || it == '_');
+    MESSAGES.split(' ').any(|it| it == name)
+}
+
+/// Masks the secrets of one program, and those of the whole configuration and its files.
+#[derive(Clone, Debug)]
 pub(crate) struct Redactor(crm_config::Redactor);
 
 impl Redactor {
@@ -27,23 +46,37 @@ impl Redactor {
         Redactor::new([secrets_in(&resource.params), in_arguments].concat(), masking)
     }
 
+    /// For a call that has ended. A status check that has printed nothing reads no files.
+    pub(in crate::executor) async fn of_call(
+        operation: &Operation,
+        (output, fd3): (&str, &Fd3Reader),
+        masking: &Masking,
+    ) -> Redactor {
+        let is_quiet = output.is_empty()
+            && fd3.reason.is_none()
+            && !fd3.attributes.keys().any(|name| is_message(name) || name == "said");
+        if operation.action != Action::Status || !is_quiet {
+            read_secret_files(&operation.spec.params, masking).await;
+        }
+        Redactor::of_resource(&operation.spec, masking)
+    }
+
     pub(in crate::executor) fn of_command(command: &str, masking: &Masking) -> Redactor {
         Redactor::new(secrets_of("command", command), masking)
     }
 
     fn new(mut secrets: Vec<String>, masking: &Masking) -> Redactor {
         let masks = masking.current();
-        secrets.extend_from_slice(&masks.secrets);
         // The page and the alerts of an older node rely on the sender to apply the broad rule.
         if masking.has_older_node() {
             secrets.extend_from_slice(&masks.hidden);
         }
-        Redactor(crm_config::Redactor::new(secrets))
+        Redactor(masks.known.clone().with(secrets))
     }
 
     /// Replaces the secrets in `text`. If `is_cut`, the text may start in the middle of a secret.
     pub(crate) fn redact(&self, text: String, is_cut: bool) -> String {
-        if self.0.is_empty() { text } else { self.0.redact_tail(&text, is_cut) }
+        if text.is_empty() { text } else { self.0.redact_tail(&text, is_cut) }
     }
 
     /// Redacts the reason and the sentences among the attributes. The cluster decides on the other
@@ -52,8 +85,7 @@ impl Redactor {
     pub(in crate::executor) fn redact_messages(&self, fd3: &mut Fd3Reader) {
         fd3.reason = fd3.reason.take().map(|text| self.0.redact(&text));
         for (name, text) in &mut fd3.attributes {
-            let name = name.trim_end_matches(|it: char| it.is_ascii_digit() || it == '_');
-            if MESSAGES.split(' ').any(|it| it == name) {
+            if is_message(name) {
                 *text = self.0.redact(text);
             } else if let Some((answer, why)) = text.split_once(' ').filter(|_| name == "eligible")
             {

@@ -6,6 +6,7 @@
 use crate::agent_program::AGENT_NAME;
 use crate::executor::cleanup::process_tree::{KILL_TIMEOUT, ProcessTree};
 use crate::executor::launch::concurrency_limit;
+use crate::executor::output::redact::read_secret_files;
 use crate::executor::{
     CallContext, CallKind, ExitReason, JournalEntry, Launch, Redactor, cancellation,
     clean_environment, last_line,
@@ -161,6 +162,10 @@ impl<'a> CheckCommand<'a> {
             }
             Err(error) => return unknown(format!("its exit status cannot be read: {error}")),
         };
+        if status.success() {
+            return Some(Health::Passing);
+        }
+        read_secret_files(&Default::default(), &self.context.masking).await;
         let output = &mut running.output;
         let text = output.fd3.reason.take().unwrap_or_else(|| output.tail.text());
         let raw_line = last_line(&text).unwrap_or_default();
@@ -168,7 +173,6 @@ impl<'a> CheckCommand<'a> {
         let text = last_line(&redactor.redact(text, output.tail.dropped() > 0));
         let output: String = text.unwrap_or_default().chars().take(OUTPUT_CHARS_MAX).collect();
         Some(match status.code() {
-            Some(0) => Health::Passing,
             Some(code) if crate::executor::results::exit_status::is_shortage(code, &raw_line) => {
                 Health::Unknown { reason: output }
             }

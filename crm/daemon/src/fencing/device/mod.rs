@@ -23,6 +23,9 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+/// Short, because a failover may wait for the result, and a volume may hang until then.
+const SECRET_FILES_TIMEOUT: Duration = Duration::from_millis(100);
+
 /// Why a program has no result.
 #[derive(Debug)]
 enum RunError {
@@ -415,13 +418,17 @@ impl DeviceRequest<'_> {
             }
             ExitReason::Cancelled => Err(RunError::Cancelled),
             ExitReason::Exited(status) => {
+                let masking = &self.context.masking;
+                if !status.success() {
+                    masking.read_files(Vec::new(), SECRET_FILES_TIMEOUT).await;
+                }
                 let tail = &mut running.output.tail;
                 Ok(ProgramResult {
                     code: status.code(),
                     output: tail.text(),
                     is_cut: tail.dropped() > 0,
-                    redactor: Redactor::default(),
-                    masking: self.context.masking.clone(),
+                    redactor: Redactor::of(&SortedMap::new(), masking),
+                    masking: masking.clone(),
                 })
             }
         }
