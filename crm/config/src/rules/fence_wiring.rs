@@ -93,6 +93,12 @@ pub fn addresses_of_alike_devices(one: &FenceDevice, other: &FenceDevice) -> Opt
     })
 }
 
+/// Whether a word of the command ends with the node's name, as in `off alpha` or `off-alpha`.
+fn names(command: &str, node: &NodeId) -> bool {
+    let mut starts = command.split_whitespace().filter_map(|it| it.strip_suffix(node.as_str()));
+    starts.any(|start| start.is_empty() || start.ends_with(['-', '_', '=', '/', '@']))
+}
+
 impl Rulebook<'_> {
     pub(super) fn fence_wiring(&mut self) {
         let Fencing::Devices { devices, .. } = &self.cluster.fencing else { return };
@@ -120,6 +126,33 @@ impl Rulebook<'_> {
             }
             self.alternative_outlets(node, devices);
             self.repeated_outlet(node, devices);
+            self.copied_command(node, devices);
+        }
+    }
+
+    /// Nodes may share a `command` that reads its target from the environment, but not one that
+    /// names one of them.
+    fn copied_command(&mut self, node: &NodeId, devices: &[FenceDevice]) {
+        for (index, device) in devices.iter().enumerate() {
+            let command = device.params.get("command").filter(|_| device.agent == "command");
+            let Some(command) = command.filter(|it| !it.contains("CRM_FENCE_TARGET")) else {
+                continue;
+            };
+            let is_its_own = |other: &&NodeId| {
+                let theirs = self.cluster.fencing.devices_of(other);
+                names(command, other) && theirs.iter().any(|it| it.params == device.params)
+            };
+            let mut nodes = self.cluster.nodes.iter().map(|it| &it.id);
+            let Some(other) = nodes.find(is_its_own).filter(|_| !names(command, node)) else {
+                continue;
+            };
+            self.findings
+                .new_error(
+                    self.places.find(&format!("fencing/{node}/{index}")),
+                    format!("nodes `{other}` and `{node}` are fenced by the same command"),
+                )
+                .label("it names the other node, and would switch that one off")
+                .help("give each node its own command, or use `$CRM_FENCE_TARGET`");
         }
     }
 

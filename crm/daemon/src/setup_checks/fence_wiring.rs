@@ -42,8 +42,8 @@ pub(super) fn check(state: &Path, cluster: &Cluster, me: &NodeId, bmc: &str) -> 
     all
 }
 
-/// Finds a device that one node has by its name, and another by its address. Only such a pair costs
-/// a lookup. That may block, so the daemon's readiness checks leave this out.
+/// Finds a device that two nodes have under two names, or under a name and its address. A lookup
+/// may block, so the daemon's readiness checks leave this out.
 pub(super) fn shared_under_two_names(cluster: &Cluster) -> Vec<Mismatch> {
     let mut all = Vec::new();
     for node in cluster.nodes.iter().map(|it| &it.id) {
@@ -66,10 +66,14 @@ pub(super) fn shared_under_two_names(cluster: &Cluster) -> Vec<Mismatch> {
 }
 
 fn resolves_to(name: &str, address: &str) -> bool {
-    let (Err(_), Ok(address)) = (name.parse::<IpAddr>(), address.parse::<IpAddr>()) else {
+    let resolve = |host: &str| Vec::from_iter((host, 0).to_socket_addrs().into_iter().flatten());
+    // Each pair is asked for in both orders, and is reported once.
+    let order = |host: &str| (host.parse::<IpAddr>().is_ok(), host.to_owned());
+    if order(name) >= order(address) {
         return false;
-    };
-    (name, 0).to_socket_addrs().is_ok_and(|mut found| found.any(|it| it.ip() == address))
+    }
+    let found = resolve(name);
+    !found.is_empty() && resolve(address).iter().any(|it| found.contains(it))
 }
 
 /// Why a drill of `node` would switch this machine off.
@@ -186,6 +190,8 @@ mod tests {
             ("fence_apc", "ip: localhost, plug: 1", "ip: 127.0.0.1, plug: 2", false),
             ("fence_ipmilan", "ip: localhost", "ip: 127.0.0.1", true),
             ("fence_apc", "ip: 127.0.0.1, plug: 1", "ip: localhost, plug: 1", true),
+            // Only the resolver understands this short form, so it stands for a second name.
+            ("fence_ipmilan", "ip: localhost", "ip: '127.1'", true),
         ] {
             let text = format!(
                 "cluster: x\nnodes: {{a: {{links: [10.0.0.1]}}, b: {{links: [10.0.0.2]}}}}\n\

@@ -47,6 +47,23 @@ fn a_malformed_all_is_refused() {
 }
 
 #[test]
+fn a_copied_command_that_names_the_other_node_is_refused() {
+    for (a, b, is_refused) in [
+        ("/off a", "/off b", false),
+        ("/off", "/off", false),
+        ("/off --via a $CRM_FENCE_TARGET", "/off --via a $CRM_FENCE_TARGET", false),
+        ("/off --via a, plug: 1", "/off --via a, plug: 2", false),
+        ("/off --among a b", "/off --among a b", false),
+        ("/off a", "/off a", true),
+        ("/sbin/off-b", "/sbin/off-b", true),
+    ] {
+        let [a, b] = [a, b].map(|it| format!("{{agent: command, command: {it}}}"));
+        let found = errors(&fencing(&a, &b));
+        assert_eq!(found.len(), usize::from(is_refused), "{a} {b}: {found:?}");
+    }
+}
+
+#[test]
 fn one_bmc_or_plug_for_two_nodes_is_refused() {
     let ipmi = "agent: fence_ipmilan, ip: bmc.example";
     for (a, b, is_refused) in [
