@@ -28,6 +28,7 @@ mod parameter_fault;
 mod replicated;
 mod supervised;
 
+pub use agents::vip::{ClusterAddresses, Landmark, find_landmarks};
 pub use agents::vip::{Neighbours, announce_own_address, answer_for, ask_neighbours};
 pub use shared::idle_sessions::OPEN_SESSIONS;
 

@@ -1,5 +1,6 @@
 //! Before a node goes on without a peer that may be serving, it asks whether another machine
-//! answers for the groups' addresses, and whether it could serve clients itself (R16, R24, R44).
+//! answers for the groups' addresses, whether it could serve clients itself, and whether it is in
+//! the network that it knows (R16, R24, R44).
 //!
 //! Two kinds of nodes ask: one that has started without reaching its peer, and the idle node of a
 //! pair during `crm reboot`. The answer can only hold a node back. Unanswered probes prove nothing,
@@ -16,7 +17,6 @@ use crate::outbox::Outbox;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
 use crm_collections::SortedSet;
-use crm_metadata::ClaimKind;
 use std::hash::{Hash, Hasher};
 
 /// The time between the end of one round of probes and the next.
@@ -79,7 +79,9 @@ impl Consensus {
                 Some(AddressFinding::Answered(addresses)) => {
                     EventData::AddressesAnswer { nodes, addresses }
                 }
-                Some(AddressFinding::NoNetwork) => EventData::AloneWithoutNetwork { nodes },
+                Some(AddressFinding::NoNetwork | AddressFinding::UnknownNetwork(_)) => {
+                    EventData::AloneWithoutNetwork { nodes }
+                }
                 Some(AddressFinding::Unanswered) | None => EventData::MayGoOnAlone { nodes },
             });
             self.probes.reported = obstacle;
@@ -144,14 +146,14 @@ impl<'a> View<'a> {
             let owner = self.record().and_then(|record| record.owner(&group.id));
             owner.and_then(|it| self.peers().get(it)).is_some_and(|peer| peer.alive)
         };
-        groups.filter(|group| !has_reachable_owner(group)).flat_map(addresses_of).collect()
+        groups.filter(|group| !has_reachable_owner(group)).flat_map(GroupAddress::all_of).collect()
     }
 
     /// Whether probes would notice that this node still serves. True if it has no group.
     pub(super) fn shows_by_an_address(self, node: &NodeId) -> bool {
         let (Some(record), Some(cluster)) = (self.record(), &self.env.config) else { return false };
         let owned = cluster.groups.iter().filter(|group| record.owner(&group.id) == Some(node));
-        record.groups_run_by(node) == 0 || owned.flat_map(addresses_of).next().is_some()
+        record.groups_run_by(node) == 0 || owned.flat_map(GroupAddress::all_of).next().is_some()
     }
 
     /// Whether a node that is left behind may still be serving. False if each such node is off
@@ -187,7 +189,7 @@ impl<'a> View<'a> {
         let Some(AddressFinding::Answered(answered)) = self.obstacle() else {
             return self.may_go_on_alone();
         };
-        addresses_of(group).map(|it| answered.contains(&it.address)).max() == Some(false)
+        GroupAddress::all_of(group).map(|it| answered.contains(&it.address)).max() == Some(false)
     }
 
     /// Why this node does not go on alone, and what the operator can do.
@@ -203,15 +205,14 @@ impl<'a> View<'a> {
                 "this node cannot reach its clients' network, so it does not take over from {who}, \
                  which may be serving. Repair this node's network"
             )),
+            AddressFinding::UnknownNetwork(known) => Some(format!(
+                "none of the machines that this node knows as its neighbours answers ({}), so it \
+                 may be in the wrong network, and does not take over from {who}, which may be \
+                 serving. Check this node's cable and VLAN. If its router is down or was \
+                 replaced, start {who}, or switch it off and run `crm confirm-dead`",
+                Vec::from_iter(known.iter().map(String::as_str)).join(", ")
+            )),
             AddressFinding::Unanswered => None,
         }
     }
-}
-
-fn addresses_of(group: &Group) -> impl Iterator<Item = GroupAddress> {
-    group.resources.iter().flat_map(|resource| {
-        let interface = resource.params.get("interface").or(resource.params.get("nic"));
-        let addresses = resource.claimed(ClaimKind::Address);
-        addresses.map(move |address| GroupAddress { address, interface: interface.cloned() })
-    })
 }

@@ -4,6 +4,7 @@
 //! ARP and neighbour discovery come first, because a firewall rarely drops them. A ping follows,
 //! which also reaches an address behind a router.
 
+use super::known_network::Survey;
 use super::loop_event::LoopSender;
 use crate::system::icmp::{self, PingError};
 use crm_agents::Neighbours;
@@ -38,6 +39,7 @@ pub(super) fn start(
     request: Time,
     addresses: Vec<GroupAddress>,
     links: &[LinkCounters],
+    survey: Survey,
     to_loop: LoopSender,
 ) {
     let mut ends = links.iter().filter_map(|link| link.address.parse::<SocketAddr>().ok());
@@ -47,7 +49,16 @@ pub(super) fn start(
         let is_offline = own.as_ref().is_some_and(|own| !own.iter().any(|it| it.is_connected()));
         let finding = match is_offline && !is_on_loopback {
             true => AddressFinding::NoNetwork,
-            false => probe_all(addresses, &own.unwrap_or_default()).await,
+            false => {
+                // In this order, a network that comes up in between cannot hide a serving peer.
+                let missing = spawn_blocking(move || survey.missing_landmarks()).await;
+                match (probe_all(addresses, &own.unwrap_or_default()).await, missing) {
+                    (AddressFinding::Unanswered, Ok(Some(known))) => {
+                        AddressFinding::UnknownNetwork(known)
+                    }
+                    (finding, _) => finding,
+                }
+            }
         };
         to_loop.input(Input::AddressesProbed { request, finding });
     });

@@ -6,6 +6,7 @@
 
 mod address_probes;
 mod dry_runs;
+mod known_network;
 mod loop_event;
 mod maintenance_timer;
 mod outputs;
@@ -94,6 +95,7 @@ struct Parts {
     witness_store: WitnessStoreRequests,
     resync_check: ResyncCheck,
     maintenance: MaintenanceTimer,
+    network: known_network::KnownNetwork,
     revisions: Revisions,
     node_requests: NodeRequests,
     shared: Rc<ControlState>,

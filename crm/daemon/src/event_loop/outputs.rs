@@ -41,6 +41,9 @@ impl Daemon {
         {
             self.parts.files.revision_job(texts);
         }
+        if let Some(record) = self.node.applied_record() {
+            self.parts.network.note_applied(record);
+        }
         // A witness and a removed node get no messages of agents.
         self.parts.shared.masking.set_has_older_node(self.node.versions().iter().any(
             |(node, minor)| *minor < READER_MASKING_MINOR && self.configured_nodes.contains(node),
@@ -100,7 +103,9 @@ impl Daemon {
                 Output::Ping { address } => self.ping(address),
                 Output::ProbeAddresses { request, addresses } => {
                     let links = self.parts.links.report(&self.node.refused()).links;
-                    address_probes::start(request, addresses, &links, self.parts.to_loop.clone());
+                    let (survey, to_loop) =
+                        (self.parts.network.survey(), self.parts.to_loop.clone());
+                    address_probes::start(request, addresses, &links, survey, to_loop);
                 }
                 Output::Reply { request, outcome } => {
                     self.requests.answer(request, Reply::Outcome(outcome));
@@ -190,6 +195,7 @@ impl Daemon {
         self.parts.processes.configure(&self.id, cluster);
         cluster.nodes.iter().for_each(|node| self.note_instance(&node.id));
         self.parts.connections.configure(cluster);
+        self.parts.network.configure(cluster);
         self.parts.witness_store.configure(cluster);
         self.stall_monitor.configure(&cluster.timing, &self.parts.to_loop);
         self.stale.configure(&self.id, cluster);

@@ -149,6 +149,7 @@ fn parts(
         witness_store: WitnessStoreRequests::new(to_loop.narrow()),
         resync_check: ResyncCheck::new(clock::now(), options.socket()),
         maintenance: MaintenanceTimer::open(&options.run),
+        network: super::known_network::KnownNetwork::new(&options.state),
         revisions: crate::config::revisions::Revisions::load(&options.state, checked.stored.store),
         node_requests: NodeRequests::new(options, &to_loop),
         shared,

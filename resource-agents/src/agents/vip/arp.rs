@@ -8,7 +8,11 @@ pub(crate) const PROTOCOL: u16 = 0x0806;
 
 /// A request for `ip` with sender 0.0.0.0, so that no neighbour updates its ARP cache.
 pub(crate) fn probe(own: Mac, ip: Ipv4Addr) -> Vec<u8> {
-    packet(REQUEST, own, Ipv4Addr::UNSPECIFIED, [0; 6], ip)
+    request(own, Ipv4Addr::UNSPECIFIED, ip)
+}
+
+pub(crate) fn request(own: Mac, source: Ipv4Addr, ip: Ipv4Addr) -> Vec<u8> {
+    packet(REQUEST, own, source, [0; 6], ip)
 }
 
 /// Gratuitous ARP as both a request and a reply, because some equipment accepts only one of them.

@@ -9,10 +9,16 @@ pub(crate) const PROTOCOL: u16 = 0x86dd;
 
 /// A solicitation for `ip` from the unspecified address, as in duplicate address detection.
 pub(crate) fn solicitation(own: Mac, ip: Ipv6Addr) -> Vec<u8> {
+    request(own, Ipv6Addr::UNSPECIFIED, ip)
+}
+
+/// Only a solicitation with a source address may name its sender's hardware address.
+pub(crate) fn request(own: Mac, source: Ipv6Addr, ip: Ipv6Addr) -> Vec<u8> {
     let [.., a, b, c] = ip.octets();
-    let group = solicited_node(ip);
     let to = [0x33, 0x33, 0xff, a, b, c];
-    packet(own, to, Ipv6Addr::UNSPECIFIED, group, SOLICITATION, 0, ip, &[])
+    let link_address = [&[SOURCE_LINK_ADDRESS, 1], &own[..]].concat();
+    let options = if source.is_unspecified() { &[][..] } else { &link_address[..] };
+    packet(own, to, source, solicited_node(ip), SOLICITATION, 0, ip, options)
 }
 
 /// An unsolicited advertisement that overrides cached entries. `router` must be set on a router, or
@@ -108,6 +114,7 @@ const ADVERTISEMENT: u8 = 136;
 const SOLICITED: u32 = 0x4000_0000;
 const OVERRIDE: u32 = 0x2000_0000;
 const ROUTER: u32 = 0x8000_0000;
+const SOURCE_LINK_ADDRESS: u8 = 1;
 const TARGET_LINK_ADDRESS: u8 = 2;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! All use of rtnetlink: reads links, addresses and routes, and adds and removes addresses.
+//! All use of rtnetlink: reads links, addresses, routes and neighbours, and changes addresses.
 
 use std::future::ready;
 use std::net::IpAddr;
@@ -12,9 +12,10 @@ use rtnetlink::packet_route::address::{
 use rtnetlink::packet_route::link::{
     LinkAttribute, LinkExtMask, LinkFlags, LinkLayerType, LinkMessage, Prop,
 };
-use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage};
+use rtnetlink::packet_route::neighbour::{NeighbourAddress, NeighbourAttribute, NeighbourMessage};
+use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteVia};
 use rtnetlink::proto::NetlinkProtoError;
-use rtnetlink::{Error, Handle};
+use rtnetlink::{Error, Handle, RouteMessageBuilder};
 
 use super::{interface_choice, sysctl};
 use crate::contract::{Exit, Failure};
@@ -77,6 +78,14 @@ pub(crate) struct Route {
     pub(crate) index: u32,
     pub(crate) destination: IpAddr,
     pub(crate) prefix: u8,
+}
+
+/// A machine whose hardware address the kernel has learnt.
+#[derive(Debug)]
+pub(crate) struct Neighbour {
+    pub(crate) index: u32,
+    pub(crate) ip: IpAddr,
+    pub(crate) mac: [u8; 6],
 }
 
 /// The kernel's network configuration at one moment.
@@ -196,6 +205,31 @@ impl Netlink {
         let request = |handle: Handle| handle.route().dump().match_family(family).execute();
         let routes = self.dump("routes", request).await?;
         Ok(routes.iter().filter_map(read_route).collect())
+    }
+
+    /// The interface and the router through which the kernel would send to `ip`.
+    pub(crate) async fn router_to(&self, ip: IpAddr) -> Option<(u32, IpAddr)> {
+        let length = if ip.is_ipv4() { 32 } else { 128 };
+        let wanted = RouteMessageBuilder::<IpAddr>::new().destination_prefix(ip, length).build();
+        let answers = self.connect().ok()?.route().lookup(wanted).ok()?.execute();
+        let route = std::pin::pin!(answers).next().await?.ok()?;
+
+        let (mut index, mut router) = (None, None);
+        for attribute in route.attributes {
+            match attribute {
+                RouteAttribute::Oif(number) => index = Some(number),
+                RouteAttribute::Gateway(RouteAddress::Inet(ip)) => router = Some(IpAddr::V4(ip)),
+                RouteAttribute::Gateway(RouteAddress::Inet6(ip))
+                | RouteAttribute::Via(RouteVia::Inet6(ip)) => router = Some(IpAddr::V6(ip)),
+                _ => {}
+            }
+        }
+        index.zip(router)
+    }
+
+    pub(crate) async fn neighbours(&self) -> Result<Vec<Neighbour>, Failure> {
+        let request = |handle: Handle| handle.neighbour().dump().execute();
+        Ok(self.dump("neighbours", request).await?.iter().filter_map(read_neighbour).collect())
     }
 
     /// Adds or replaces the address. Skips the kernel's slow IPv6 duplicate address detection,
@@ -330,6 +364,23 @@ fn read_route(message: &RouteMessage) -> Option<Route> {
     let link_local = matches!(destination, IpAddr::V6(ip) if ip.is_unicast_link_local());
     (table == MAIN_TABLE && !link_local && !destination.is_multicast()).then_some(())?;
     Some(Route { index: index?, destination, prefix: message.header.destination_prefix_length })
+}
+
+/// `None` for an entry that is unresolved, or stands for a broadcast or multicast address.
+fn read_neighbour(message: &NeighbourMessage) -> Option<Neighbour> {
+    let (mut ip, mut mac) = (None, None);
+    for attribute in &message.attributes {
+        match attribute {
+            NeighbourAttribute::Destination(NeighbourAddress::Inet(it)) => ip = Some((*it).into()),
+            NeighbourAttribute::Destination(NeighbourAddress::Inet6(it)) => ip = Some((*it).into()),
+            NeighbourAttribute::LinkLayerAddress(bytes) => {
+                mac = <[u8; 6]>::try_from(bytes.as_slice()).ok();
+            }
+            _ => {}
+        }
+    }
+    let mac = mac.filter(|mac| mac[0] & 1 == 0)?;
+    Some(Neighbour { index: message.header.ifindex, ip: ip?, mac })
 }
 
 fn is_undecodable(error: &Error) -> bool {
