@@ -191,7 +191,13 @@ impl Judge {
                 self.stop_replica(node, now);
             }
             Event::Online => self.nodes[node].in_standby = false,
-            Event::AdviceFollowed => self.note_change_by(node),
+            Event::AdviceFollowed => {
+                // A node that had left cannot know what its peer has acknowledged since.
+                let own = &self.nodes[node];
+                let was_left_out = own.has_left && own.may_be_outdated;
+                self.nodes[1 - node].left_unknown_data |= was_left_out;
+                self.note_change_by(node);
+            }
             Event::AwaitsReboot => {}
         }
 

@@ -4,7 +4,9 @@ use super::{ClusterProblem, Gravity, ProblemKind, WHY_CHARS};
 use crate::formatting::clause;
 use crate::replication::{blocking_holder, can_copy, can_take_over, rollback, state, stream};
 use crate::served::{commits_wait, is_served};
+use crm_core::data::compat::status::mark_reason;
 use crm_core::data::replication::{Ledger, STANDBY, Server};
+use crm_core::data::stale_mark::MarkKind;
 use crm_core::data::status::{GroupStatus, ManagedStatus, ServiceStatus, Status};
 use crm_core::model::SyncMode;
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
@@ -36,7 +38,9 @@ pub(super) fn add(status: &Status, all: &mut Vec<ClusterProblem>) {
                         .next(choices)
                 })
             }
-            Some(ledger) if ledger.vacant.is_some() => without_primary(id, managed, ledger),
+            Some(ledger) if ledger.vacant.is_some() => {
+                with_older_copies(id, own, managed).or_else(|| without_primary(id, managed, ledger))
+            }
             Some(ledger) => without_standby(id, managed, ledger),
         };
         if let Some(mut found) = found {
@@ -66,6 +70,38 @@ pub(super) fn add(status: &Status, all: &mut Vec<ClusterProblem>) {
     }
 }
 
+/// The node with the longest log among those that may be promoted.
+fn latest_copy(managed: &ManagedStatus, counts: impl Fn(&NodeId) -> bool) -> &str {
+    let copies = managed.copies.iter();
+    let copies = copies.filter(|(node, _)| counts(node) && !managed.never_promote.contains(node));
+    let latest =
+        copies.rev().max_by_key(|(_, copy)| copy.log().map(|log| (log.timeline, log.position)));
+    latest.map_or("NODE", |(node, _)| node.as_str())
+}
+
+/// R20: the nodes that were confirmed dead may have gone on without the others.
+fn with_older_copies(
+    id: &ServiceId,
+    group: &GroupStatus,
+    managed: &ManagedStatus,
+) -> Option<ClusterProblem> {
+    let marks = &group.stale_marks;
+    let mark = marks.values().find(|mark| MarkKind::of(mark) == MarkKind::Behind)?;
+    let (why, node) = (mark_reason(mark), latest_copy(managed, |_| true));
+    let absent = |it: &&NodeId| !managed.copies.contains_key(*it) && !marks.contains_key(*it);
+    let absent = Vec::from_iter(managed.nodes.iter().filter(absent).map(NodeId::as_str));
+    let promote = format!(
+        "`crm service promote {id} {node}` makes {node} the primary, and loses the writes that it \
+         lacks"
+    );
+    let next = match absent.join(" or ").as_str() {
+        "" => format!("compare the copies in `crm service status {id}`; {promote}"),
+        nodes => format!("bring {nodes} back; only if those data are gone for good, {promote}"),
+    };
+    let problem = ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() });
+    Some(problem.why(why.to_owned()).next(next))
+}
+
 fn without_primary(
     id: &ServiceId,
     managed: &ManagedStatus,
@@ -79,13 +115,7 @@ fn without_primary(
     if has_data || managed.nodes.iter().any(|node| can_take_over(managed, node)) {
         return None;
     }
-    let others = managed
-        .copies
-        .iter()
-        .filter(|(node, _)| *node != old && !managed.never_promote.contains(node));
-    let latest =
-        others.rev().max_by_key(|(_, copy)| copy.log().map(|log| (log.timeline, log.position)));
-    let other = latest.map_or("NODE", |(node, _)| node.as_str());
+    let other = latest_copy(managed, |node| node != old);
     if let Some(failure) = start_failure.and_then(|copy| copy.problem.as_ref()) {
         let problem = ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
             .why(format!(

@@ -94,9 +94,10 @@ fn confirm_dead_risks(node: &str, silent: Option<Span>, has_coordinator: bool) -
     } else {
         format!(
             "There is no coordinator, so this node continues with its own data and cluster state.\n\
-             Nothing is lost if its copies were in sync, and {node} has been off since they lost \
-             contact.\n\
-             Otherwise the writes and the configuration changes that only {node} has may be lost.\n\
+             If it had left, or is in a minority, its replicated data wait for a second command, \
+             which `crm status` names.\n\
+             If {node} fenced this node and went on, the writes and the configuration changes \
+             since then may be lost.\n\
              Switch {node} on again only when it can reach this node, or it may start the groups \
              too."
         )
@@ -111,8 +112,9 @@ fn override_risks(status: &Status) -> String {
     let silent = status.nodes.iter().chain(&status.witness).filter(|node| !is_heard(node));
     let silent = Vec::from_iter(silent.map(|node| node.id.as_str())).join(", ");
     format!(
-        "This overrides the quorum. If the silent nodes went on without this side, a database or volume here may lack their writes,\n\
-         although it counts as in sync. These must stay off: {silent}.\n\
+        "This overrides the quorum. The silent nodes may have gone on without this side, so a \
+         database or volume\n\
+         that is not served here now waits for a second command. These must stay off: {silent}.\n\
          Switch them on later one at a time, and only while they can reach this node. Together they could start everything a second time."
     )
 }

@@ -47,7 +47,8 @@ pub(super) fn change_service(
     };
 
     let (stamp, owner) = (next.stamp, next.owner(id).cloned());
-    match (step, next.ledgers.get_mut(&service.id)) {
+    let is_doubted = next.is_stale(id, node) && !next.needs_full_resync(id, node);
+    let message = match (step, next.ledgers.get_mut(&service.id)) {
         (ServiceStep::Init, None) => {
             next.ledgers
                 .insert(service.id.clone(), first_ledger(view, local, service, node, copy)?);
@@ -57,6 +58,11 @@ pub(super) fn change_service(
             format!("service {id} has no primary yet"),
             &format!("run `crm service init {id}` on the node that has the data"),
         )),
+        (ServiceStep::Promote, Some(ledger))
+            if is_doubted && ledger.primary == *node && ledger.rollback.is_none() =>
+        {
+            Ok(format!("node {node} is the primary of service {id} again, with the data it has"))
+        }
         (ServiceStep::Init | ServiceStep::Promote, Some(ledger))
             if ledger.primary == *node
                 && (step == ServiceStep::Init || ledger.rollback.is_none()) =>
@@ -145,7 +151,13 @@ pub(super) fn change_service(
                  its data"
             ))
         }
+    }?;
+
+    // R20: the operator has accepted what this copy may lack.
+    if is_doubted && matches!(step, ServiceStep::Promote | ServiceStep::Adopt) {
+        next.unmark(id, node);
     }
+    Ok(message)
 }
 
 pub(super) fn begin_restart_run(

@@ -11,6 +11,7 @@ use crate::data::record::{Armed, ConfigText, Record, bound_history};
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::membership::Membership;
+use crate::membership::peer::ProofBy;
 use crate::outbox::Outbox;
 use crate::rules::{Rule, invariant};
 use crate::types::hashing::hash_by;
@@ -62,13 +63,29 @@ impl Consensus {
         asked: Time,
         out: &mut Outbox<Effect>,
     ) {
-        let record = Self::first_record(best, epoch, excluded);
+        let is_confirmed = |node: &&NodeId| {
+            let proof = members.peers().get(*node).and_then(|peer| peer.proof.as_ref());
+            proof.is_some_and(|proof| proof.by == ProofBy::Operator)
+        };
+        let confirmed = excluded.iter().filter(is_confirmed).cloned().collect();
+        let record = self.first_record(env, members, best, epoch, excluded, &confirmed);
         self.begin_term(env, members, epoch, record, present, excluded, asked, out);
     }
 
-    pub(super) fn first_record(best: Record, epoch: Epoch, excluded: &SortedSet<NodeId>) -> Record {
+    /// `confirmed` are those of the excluded nodes that an operator has confirmed dead (R20).
+    pub(super) fn first_record(
+        &mut self,
+        env: &Env,
+        members: &Membership,
+        best: Record,
+        epoch: Epoch,
+        excluded: &SortedSet<NodeId>,
+        confirmed: &SortedSet<NodeId>,
+    ) -> Record {
         let mut record = if Rule::Restamp.holds() { best.restamped(epoch) } else { best };
         bound_history(&mut record);
+        self.view(env, members).mark_older_copies(&mut record, confirmed);
+        self.at_confirmation = Default::default();
         for node in excluded {
             record.voters.remove(node);
             if Rule::TieEmptiesGrants.holds() {

@@ -220,11 +220,11 @@ impl View<'_> {
     /// Whether that peer may be on another side, with no coordinator that receives the reports of
     /// both nodes.
     pub(crate) fn may_be_apart_from(self, node: &NodeId) -> bool {
-        let own = self.coordinator();
-        let Some(beat) = self.peers().get(node).and_then(|peer| peer.heartbeat.as_ref()) else {
-            return own.is_none();
-        };
-        let follows_another = beat.coordinator.is_some() && beat.coordinator != own;
-        beat.stamp.epoch != self.stamp().epoch && (own.is_none() || follows_another)
+        let Some(own) = self.coordinator() else { return true };
+        let beat = self.peers().get(node).and_then(|peer| peer.heartbeat.as_ref());
+        beat.is_some_and(|beat| {
+            let follows_another = beat.coordinator.as_ref().is_some_and(|it| *it != own);
+            follows_another && beat.stamp.epoch != self.stamp().epoch
+        })
     }
 }

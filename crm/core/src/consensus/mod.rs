@@ -17,6 +17,7 @@ mod going_alone;
 mod heartbeats;
 mod lease;
 mod no_coordinator;
+mod older_copies;
 mod persist;
 pub(crate) mod quorum;
 mod removal;
@@ -59,6 +60,7 @@ pub(crate) struct Consensus {
     /// Each confirmation holds for one candidacy, and not beyond this time. Several count
     /// together.
     confirmations: SortedMap<NodeId, Confirmation>,
+    at_confirmation: older_copies::AtConfirmation,
     waits: fence_waits::FenceWaits,
     probes: going_alone::AddressProbes,
     /// The state of the generator that spreads the election timers.
@@ -123,6 +125,7 @@ impl Consensus {
             election: ElectionState::new(highest_epoch),
             authority: Authority::default(),
             confirmations: SortedMap::new(),
+            at_confirmation: Default::default(),
             waits: Default::default(),
             probes: Default::default(),
             random: seed | 1,
@@ -227,7 +230,7 @@ impl Consensus {
 impl Hash for Consensus {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Consensus { store, election, authority, confirmations, waits, probes, .. } = self;
-        (store, confirmations, waits, probes).hash(state);
+        (store, confirmations, &self.at_confirmation, waits, probes).hash(state);
 
         (&election.role, election.highest_epoch(), election.stand_at).hash(state);
         election.leader.as_ref().map(|it| (&it.node, it.epoch, it.heard)).hash(state);

@@ -272,9 +272,13 @@ impl Route<commands::Effect> for Node {
                 node.commands.queue(node.base.view(), &node.local, origin, command, out)
             }),
             Effect::OverrideQuorum(name) => self.run(|node, out| {
+                let served = node.local.served_groups(node.base.view());
+                node.base.consensus.before_confirmation(served);
                 node.base.consensus.override_quorum(&node.base.env, &node.base.members, name, out)
             }),
             Effect::StandWithout(name) => self.run(|node, out| {
+                let served = node.local.served_groups(node.base.view());
+                node.base.consensus.before_confirmation(served);
                 node.base.consensus.confirm_dead(&node.base.env, &node.base.members, name, out)
             }),
             Effect::ConfirmedDead(name) => {

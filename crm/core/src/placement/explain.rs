@@ -74,7 +74,7 @@ impl Subject<'_, '_> {
             Some(exclusion(facts, group, node, found))
         }));
 
-        let advice = advice(&excluded);
+        let advice = advice(facts, &excluded, group);
         let reason = match state.hold {
             Hold::Silence(node) => Reason::NoSuccessor { node: self.node_name(node), excluded },
             _ if state.bases.is_empty() => Reason::NoNode { excluded },
@@ -292,12 +292,22 @@ fn stopped(facts: &Facts<'_>, group: GroupIndex) -> Vec<Reason> {
 }
 
 /// The commands that help a group for which no node is left.
-fn advice(excluded: &[Exclusion]) -> Vec<Reason> {
+fn advice(facts: &Facts<'_>, excluded: &[Exclusion], group: GroupIndex) -> Vec<Reason> {
     let retried = excluded.iter().rev().find_map(|found| match &found.obstacle {
         Obstacle::Failed { group, .. } => Some(Reason::RetriedLater { group: group.clone() }),
         _ => None,
     });
     let has_stale_copy =
         excluded.iter().any(|found| matches!(found.obstacle, Obstacle::Stale { .. }));
-    retried.into_iter().chain(has_stale_copy.then_some(Reason::OnlyStaleCopies)).collect()
+    let id = facts.group_id(group);
+    let promote = has_stale_copy.then(|| match facts.situation.cluster.managed_by(id) {
+        Some(_) => Reason::Other {
+            text: format!(
+                "if the newer copy is lost for good, `crm service promote {id} NODE` serves an \
+                 older one"
+            ),
+        },
+        None => Reason::OnlyStaleCopies,
+    });
+    retried.into_iter().chain(promote).collect()
 }

@@ -91,6 +91,13 @@ fn assert_refused(trio: &Pair, args: &[&str]) {
     assert_eq!(done.code, 3, "{args:?}: {}{}", done.stdout, done.stderr);
 }
 
+/// R20: an override accepts no loss, so the standby waits for the command that the status names.
+fn promote_gamma(trio: &Pair) {
+    trio.wait_for_output("gamma", &["status"], "`crm service promote pg gamma`");
+    assert_eq!(trio.sql("gamma", "SELECT pg_is_in_recovery()"), "t");
+    trio.lab.node("gamma").crm(&["service", "promote", "pg", "gamma", "--yes"]);
+}
+
 #[test]
 fn r37_the_last_of_three_nodes_serves_after_an_override_and_the_others_rejoin() {
     let mut trio = set_up("5s", &[]);
@@ -107,6 +114,7 @@ fn r37_the_last_of_three_nodes_serves_after_an_override_and_the_others_rejoin() 
         let done = confirm("beta");
         done.code == 0 && done.stderr.contains("must stay off: alpha, beta")
     });
+    promote_gamma(&trio);
     trio.lab.wait("the row is served", LIMIT, |lab| {
         ask(lab, WRITERS, "UPDATE t SET n = 8 WHERE n = 7 RETURNING n")
             .is_ok_and(|rows| rows == ["8"])
@@ -128,6 +136,7 @@ fn h35_of_two_primaries_after_a_false_override_one_remains() {
             lab.node("gamma").run("crm", &words).code == code
         });
     }
+    promote_gamma(&trio);
     trio.lab.wait("gamma is a primary too", LIMIT, |lab| lab.node("gamma").has_address(WRITERS));
     // The client now has alpha's hardware address.
     trio.lab

@@ -15,6 +15,7 @@ use crate::steps::wait::{Progress, wait};
 use crm_api::Exit;
 use crm_api::replication::{rollback, state};
 use crm_core::data::command::ServiceStep;
+use crm_core::data::compat::status::mark_reason;
 use crm_core::data::replication::PRIMARY;
 use std::time::Duration;
 
@@ -132,6 +133,9 @@ fn promote(
         say(format!(
             "clients lose every commit that {old} has and {node} lacks; if {old} returns, it {fate}"
         ));
+        agree(consent, "discard those commits?")?;
+    } else if let Some(mark) = subject.stale_mark(&node)? {
+        say(format!("{}; clients lose every commit that {node} lacks", mark_reason(&mark)));
         agree(consent, "discard those commits?")?;
     }
     output.line(subject.change(&node, ServiceStep::Promote)?)?;

@@ -64,6 +64,12 @@ impl Subject {
         Ok(self.status()?.managed.unwrap_or_default())
     }
 
+    pub(super) fn stale_mark(&mut self, node: &NodeId) -> Result<Option<String>, Failure> {
+        let (status, id) = (self.session.status()?, self.service.id.as_str());
+        let group = status.groups.iter().find(|group| group.id.as_str() == id);
+        Ok(group.and_then(|group| group.stale_marks.get(node)).cloned())
+    }
+
     /// Resolves a node name given by the operator, which must belong to the service.
     pub(super) fn node(&mut self, said: &str) -> Result<NodeId, Failure> {
         let node = self.session.node(said)?;

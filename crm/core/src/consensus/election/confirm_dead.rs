@@ -71,7 +71,7 @@ impl Consensus {
     ) {
         self.authority.joined = true;
         self.prove_by_confirmation(dead, out);
-        let mut record = Self::first_record(best, epoch, dead);
+        let mut record = self.first_record(env, members, best, epoch, dead, dead);
         record.voters = [(env.id.clone(), self.store.newest.store)].into();
         record.old_voters = record.voters.clone();
         self.begin_term(env, members, epoch, record, &[env.id.clone()].into(), dead, asked, out);
@@ -230,7 +230,7 @@ impl View<'_> {
         nodes
     }
 
-    fn config_of(self, record: &Record) -> Option<Arc<Cluster>> {
+    pub(in crate::consensus) fn config_of(self, record: &Record) -> Option<Arc<Cluster>> {
         let own = self.record().is_some_and(|own| own.config.digest == record.config.digest);
         if own { self.env.config.clone() } else { self.env.parser.parse(&record.config.text).ok() }
     }

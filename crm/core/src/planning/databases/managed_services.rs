@@ -73,6 +73,9 @@ pub(crate) fn elect_primaries(
             notices.extend(check_data_positions(next, service, &copies, nodes));
         }
         let reported = note_primary_report(next, service, &copies, nodes, lagging, upgraded);
+        if reported.is_some() {
+            unmark_standbys(next, service);
+        }
         if reported.is_some() && view.all_understand(KNOWS_PUBLISHED) {
             note_published(next, service, &copies);
         }
@@ -178,6 +181,19 @@ fn note_rollback(
         found: rollback.found.to_string(),
         expected: rollback.expected.to_string(),
     })
+}
+
+/// R20: once a primary without a mark serves, its ledger shows which standbys may take over.
+fn unmark_standbys(next: &mut Record, service: &Service) {
+    let group = service.group_id();
+    if next.owner(&group).is_none_or(|owner| next.is_stale(&group, owner)) {
+        return;
+    }
+    for node in &service.nodes {
+        if next.is_stale(&group, node) && !next.needs_full_resync(&group, node) {
+            next.unmark(&group, node);
+        }
+    }
 }
 
 /// Records the first text that the primary publishes for its standbys.

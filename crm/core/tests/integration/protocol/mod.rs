@@ -33,6 +33,7 @@ mod leaving;
 mod maintenance;
 mod managed_services;
 mod old_status;
+mod older_copies;
 mod one_way;
 mod other_copies;
 mod pauses;

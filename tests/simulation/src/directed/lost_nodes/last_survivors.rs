@@ -3,7 +3,7 @@
 
 use crate::directed::driver::{Driver, FOR_LONG, on_disk, runs};
 use crm_api::{ClusterProblem, DownSince, ProblemInput, problems};
-use crm_core::data::command::Command;
+use crm_core::data::command::{Command, ServiceStep};
 use crm_core::data::status::{Status, Warning};
 use crm_core::types::id::{Epoch, NodeId};
 use crm_sim::clock::{MILLI, SECOND};
@@ -104,6 +104,8 @@ fn recover(driver: &mut Driver, survivor: Seat, lost: &[Seat]) -> Option<()> {
             driver.world.submit_from_handler(survivor, command);
             driver.waits(SECOND)?;
         }
+        // The survivors cannot know that the lost machines have acknowledged nothing without them.
+        promote_as_advised(&mut driver.world, survivor);
     }
     driver.world.blame("the_advice_brings_every_group_back", format!("{advice:?}"));
     None
@@ -146,6 +148,19 @@ fn confirmation(line: &str) -> Option<(NodeId, Command)> {
         true => (node.clone(), Command::OverrideQuorum { node }),
         false => (node.clone(), Command::ConfirmDead { node }),
     })
+}
+
+/// R20: gives the second command that a database needs after an override, if the status names it.
+pub(in crate::directed) fn promote_as_advised(world: &mut World, seat: Seat) {
+    let advice = status(world, seat).map(|it| advised(&it)).unwrap_or_default();
+    for command in advice.iter().filter_map(|line| promotion(line)) {
+        world.submit_from_handler(seat, command);
+    }
+}
+
+fn promotion(line: &str) -> Option<Command> {
+    let (group, node) = line.strip_prefix("crm service promote ")?.split_once(' ')?;
+    Some(Command::Service { group: group.into(), node: node.into(), step: ServiceStep::Promote })
 }
 
 /// The operator gives up the records that only the lost machines have.

@@ -2,6 +2,7 @@
 //! Each group must then have exactly one owner, and keep one when nodes restart.
 
 use crate::directed::driver::{Driver, FOR_LONG, holds, runs};
+use crate::directed::lost_nodes::last_survivors::promote_as_advised;
 use crm_core::data::command::{Command, Outcome};
 use crm_sim::clock::{MILLI, SECOND};
 use crm_sim::faults::Kind;
@@ -95,6 +96,11 @@ fn confirm(driver: &mut Driver, seat: Seat, dead: &[Seat]) -> Option<()> {
         }
         driver.waits(SECOND)?;
         if let Some(Outcome::Done { .. }) = last.and_then(|it| driver.world.operator.answer(it)) {
+            if driver.world.cluster.managed().next().is_some() {
+                driver.waits(5 * SECOND)?;
+                promote_as_advised(&mut driver.world, seat);
+                driver.waits(SECOND)?;
+            }
             return Some(());
         }
     }

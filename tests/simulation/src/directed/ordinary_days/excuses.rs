@@ -25,6 +25,8 @@ pub(super) enum Excuse {
         silent: Seat,
     },
     MayHaveWrittenAlone,
+    /// This node had left, and its peer is confirmed dead.
+    MayHaveGoneOn,
     MayHaveBeenPromoted,
     /// A node has booted, and its DRBD has not met the peer since. The peer has no stale mark.
     DrbdHasNotCompared,
@@ -47,6 +49,7 @@ impl Excuse {
             Excuse::ResyncEndedUnseen => "whether the last resync ended before its source went",
             Excuse::MayHaveBeenPromoted => "whether a successor had written before it died",
             Excuse::MayHaveWrittenAlone => "whether the lost owner had written alone",
+            Excuse::MayHaveGoneOn => "whether the dead peer had served since this node left",
             Excuse::OtherStandbyMayHaveMore => "whether an absent standby has later commits",
             Excuse::WorkMayGoOn { .. } => "whether the work on a node in standby is done",
         }
@@ -98,6 +101,9 @@ pub(super) fn find(world: &World, scene: &Scene, seat: Seat) -> Vec<Excuse> {
     if !writer.is_present && writer.was_cut_off && own.in_sync_for < NOTICE {
         excuses.push(Excuse::MayHaveWrittenAlone);
     }
+    if scene.nodes.iter().any(|it| it.is_confirmed_dead && it.was_confirmed_from_outside) {
+        excuses.push(Excuse::MayHaveGoneOn);
+    }
     let has_died = |node: &Node| !node.is_present && node.was_cut_off_in_outage;
     if !world.databases.is_empty() && scene.nodes.iter().any(|it| it.copy.is_some() && has_died(it))
     {
@@ -131,6 +137,14 @@ pub(super) fn find(world: &World, scene: &Scene, seat: Seat) -> Vec<Excuse> {
 fn has_vote(world: &World, seat: Seat) -> bool {
     let machine = &world.machines[seat];
     machine.disk.durable().record.as_ref().is_some_and(|it| it.voters.contains_key(&machine.id))
+}
+
+/// Whether its own record says that the other nodes can go on without it.
+pub(super) fn has_left(world: &World, seat: Seat) -> bool {
+    let machine = &world.machines[seat];
+    let record = machine.disk.durable().record.as_ref();
+    let is_leaving = record.is_some_and(|it| it.intents.leaving.contains(&machine.id));
+    !has_vote(world, seat) || (is_leaving && !has_stored_that_it_is_alone(world, seat))
 }
 
 fn has_stored_that_it_is_alone(world: &World, seat: Seat) -> bool {

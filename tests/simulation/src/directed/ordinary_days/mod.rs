@@ -98,15 +98,18 @@ impl Day<'_> {
             }
             Excuse::BootedAlone { peer: node } | Excuse::NoProofOfDeath { silent: node } => {
                 let Some(seat) = self.driver.one_of(&self.scene.reachable_nodes()) else { return };
+                let had_left = excuses::has_left(&self.driver.world, seat);
                 if self.driver.world.wish(seat, Wish::ConfirmDead { node }).is_some() {
                     self.machines.switch_off(self.driver, node, 60 * SECOND);
                     self.scene.nodes[node].is_confirmed_dead = true;
+                    self.scene.nodes[node].was_confirmed_from_outside = had_left;
                     self.scene.changed_at = self.driver.world.now;
                 }
             }
             Excuse::NoMajority
             | Excuse::MayBeBooting { .. }
             | Excuse::MayHaveWrittenAlone
+            | Excuse::MayHaveGoneOn
             | Excuse::MayHaveBeenPromoted
             | Excuse::DrbdHasNotCompared
             | Excuse::ResyncEndedUnseen

@@ -54,6 +54,8 @@ pub(super) struct Node {
     pub(super) was_cut_off_in_outage: bool,
     /// The operator has run `crm confirm-dead` since the node went down.
     pub(super) is_confirmed_dead: bool,
+    /// The node on which that was confirmed had left, or had no vote.
+    pub(super) was_confirmed_from_outside: bool,
 }
 
 impl Node {
