@@ -294,6 +294,59 @@ fn users_that_must_not_be_killed_are_named() {
 }
 
 #[test]
+fn an_image_blocks_a_stop_only_if_the_stop_cannot_detach_it() {
+    isolated(|directory| {
+        let at = directory.join("data");
+        let data = filesystem(directory, "tmpfs", &at, "tmpfs");
+        data.run("start").ok();
+        let Some(image) = device(&at, "image", "mkfs.ext4 -q") else { return };
+        data.run("can-stop").ok();
+
+        let reader = User::new(&format!("exec sleep 600 <{image}"), Path::new("/"));
+        wait_until_asleep(reader.0.id());
+        data.run("can-stop").code(1).because("(sleep)");
+        drop(reader);
+
+        let other = filesystem(directory, &image, &directory.join("other"), "ext4");
+        let other = other.named("image");
+        other.run("start").ok();
+        data.run("can-stop").ok();
+        other.run("stop").ok();
+
+        let (outside, inside) = (directory_in(directory, "outside"), directory_in(&at, "inside"));
+        tool(&format!("mount {image} {}", outside.display()));
+        let mounted = format!("mounted at {}", outside.display());
+        data.run("can-stop").code(1).because(&mounted);
+        fs::remove_file(at.join("image")).expect("the image");
+        data.run("can-stop").code(1).because(&mounted);
+        tool(&format!("umount {}", outside.display()));
+
+        tool(&format!("mount {image} {}", inside.display()));
+        data.run("can-stop").ok();
+        data.run("stop").ok();
+    });
+}
+
+#[test]
+fn a_user_of_another_mount_blocks_a_stop_that_must_not_end_it() {
+    isolated(|directory| {
+        let Some(disk) = device(directory, "image", "mkfs.ext4 -q") else { return };
+        let (at, other) = (directory.join("data"), directory_in(directory, "other"));
+        let data = filesystem(directory, &disk, &at, "ext4");
+        let gentle = filesystem(directory, &disk, &at, "ext4").with("force_unmount", "never");
+        data.run("start").ok();
+        tool(&format!("mount --bind {} {}", at.display(), other.display()));
+        gentle.run("can-stop").ok();
+
+        let _user = User::sleeping(&other);
+        gentle.run("can-stop").code(1).because("through another mount");
+        data.run("can-stop").ok();
+        data.run("stop").ok();
+        tool(&format!("losetup -d {disk}"));
+    });
+}
+
+#[test]
 fn users_that_would_block_a_stop_are_reported_in_advance() {
     isolated(|directory| {
         let at = directory.join("data");

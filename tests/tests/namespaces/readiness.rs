@@ -346,4 +346,8 @@ readiness: {{interval: 5s}}
     beta.script("sed s/^nobody:x:[0-9]*/nobody:x:4322/ /etc/passwd >/run/lock/passwd");
     beta.script("mount --bind /run/lock/passwd /etc/passwd");
     wait_why("the user nobody has uid 4322 here");
+    let refused = alpha.run("crm", &["migrate", "web", "beta"]);
+    assert!(refused.code == 1 && refused.stderr.contains("has uid 4322"), "{refused:?}");
+    beta.script("umount /etc/passwd");
+    alpha.crm(&["migrate", "web", "beta"]);
 }

@@ -38,7 +38,7 @@ impl Node {
     /// The checks of one task of an [`Output::Precheck`]. `None` if its group is gone.
     #[must_use]
     pub fn precheck_order(&self, task: &PrecheckTask) -> Option<ReadinessOrder> {
-        precheck::order(self.base.view(), &self.local, task)
+        precheck::order(&self.readiness, self.base.view(), &self.local, task)
     }
 
     pub(super) fn answer_precheck(

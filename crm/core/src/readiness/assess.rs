@@ -88,18 +88,24 @@ pub(crate) fn node_findings(
     findings.collect()
 }
 
+/// What the agents have found wrong with the node's copy of the group's data.
+pub(super) fn data_faults(report: &Report, group: &GroupId) -> Vec<ReadinessFault> {
+    let data = report.groups.get(group).and_then(|state| state.data.as_ref());
+    let unfit =
+        data.iter().flat_map(|data| &data.findings).filter(|it| it.level == FindingLevel::Unfit);
+    let faults = unfit.map(|it| ReadinessFault::Invalid {
+        resource: it.resource.clone(),
+        reason: it.text.clone(),
+    });
+    faults.collect()
+}
+
 fn assess(report: &Report, group: &GroupId) -> Readiness {
     let Some(checks) = &report.readiness else { return Readiness::Unsupported };
     let findings = checks.groups.get(group);
     let mut faults = checks.node.faults.clone();
     faults.extend(findings.iter().flat_map(|found| found.faults.clone()));
-    let data = report.groups.get(group).and_then(|state| state.data.as_ref());
-    let unfit =
-        data.iter().flat_map(|data| &data.findings).filter(|it| it.level == FindingLevel::Unfit);
-    faults.extend(unfit.map(|it| ReadinessFault::Invalid {
-        resource: it.resource.clone(),
-        reason: it.text.clone(),
-    }));
+    faults.extend(data_faults(report, group));
 
     let phase = report.groups.get(group).map_or(GroupPhase::Unknown, |state| state.phase);
     let is_reported = faults.iter().any(|it| matches!(it, ReadinessFault::SecondCopy { .. }));

@@ -41,6 +41,7 @@ impl ReadinessChecks {
 impl MoveChecks {
     pub(super) fn due(
         &self,
+        routine: &ReadinessChecks,
         view: View<'_>,
         local: &LocalGroups,
         now: Time,
@@ -53,8 +54,8 @@ impl MoveChecks {
                 false => (Subject::Start(id.clone()), &mut question.starts),
             };
             groups.insert(id.clone());
-            let order =
-                can_begin(&subject).then(|| precheck::orders(view, local, &question))?.pop()?;
+            let task = can_begin(&subject).then(|| precheck::tasks(view, &question))?.pop()?;
+            let order = precheck::order(routine, view, local, &task)?;
             Some(ReadinessOrder { at: now, ..order })
         })
     }

@@ -1,5 +1,6 @@
 //! Turns the question of a precheck into this node's readiness checks.
 
+use super::schedule::{ReadinessChecks, differs};
 use crate::consensus::View;
 use crate::data::readiness::{
     Precheck, PrecheckTask, ReadinessOrder, ResourceOrder, Subject, resource_orders,
@@ -12,14 +13,6 @@ use crm_metadata::ClaimKind;
 use std::cell::OnceCell;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-
-pub(crate) fn orders(
-    view: View<'_>,
-    local: &LocalGroups,
-    precheck: &Precheck,
-) -> Vec<ReadinessOrder> {
-    tasks(view, precheck).iter().filter_map(|task| order(view, local, task)).collect()
-}
 
 /// A group gets no task if this node cannot read its definition.
 pub(crate) fn tasks(view: View<'_>, precheck: &Precheck) -> Vec<PrecheckTask> {
@@ -39,6 +32,7 @@ pub(crate) fn tasks(view: View<'_>, precheck: &Precheck) -> Vec<PrecheckTask> {
 
 /// `None` if the group has left the configuration since.
 pub(crate) fn order(
+    routine: &ReadinessChecks,
     view: View<'_>,
     local: &LocalGroups,
     task: &PrecheckTask,
@@ -47,10 +41,20 @@ pub(crate) fn order(
     let active = Vec::from_iter(local.executor().active_resources());
     let new = task.edited.as_ref().unwrap_or(old);
     let edit = Edit { view, old, new, active, addresses: OnceCell::new() };
-    match task.subject {
-        Subject::Stop(_) => Some(edit.stop_order(id, task.stays)),
-        _ => new.all_groups().find(|it| it.id == *id).map(|group| edit.start_order(group)),
+    if matches!(task.subject, Subject::Stop(_)) {
+        return Some(edit.stop_order(id, task.stays));
     }
+
+    let group = new.all_groups().find(|it| it.id == *id)?;
+    let mut order = edit.start_order(group);
+    let is_standby = new.group(id).is_some() && !view.owns(id) && edit.running(id).is_empty();
+    if is_standby && !differs(&task.subject, old, new) {
+        routine.share_knowledge(view, local, group, &mut order);
+        for it in &mut order.resources {
+            it.probe |= it.spec.disk_mount().is_some();
+        }
+    }
+    Some(order)
 }
 
 /// The two configurations are the same for a move.

@@ -1,6 +1,7 @@
 //! When each readiness check of this node is due, and for how long its result counts.
 
 use super::Effect;
+use super::assess::data_faults;
 use super::data_owners::SharedOwners;
 use super::moves::MoveChecks;
 use super::same_files::{OtherFiles, send_digests};
@@ -105,7 +106,7 @@ impl ReadinessChecks {
         can_begin: impl Fn(&Subject) -> bool,
     ) -> Option<ReadinessOrder> {
         let cluster = self.cluster.as_ref().filter(|_| !view.members.is_leaving())?;
-        if let Some(order) = self.moves.due(view, local, now, &can_begin) {
+        if let Some(order) = self.moves.due(self, view, local, now, &can_begin) {
             return Some(order);
         }
 
@@ -141,15 +142,38 @@ impl ReadinessChecks {
             Subject::Group(id) => {
                 let (group, probes) = (cluster.group(id)?, check.last.is_some());
                 order = ReadinessOrder::of_group(now, cluster, group, &view.env.id, probes);
-                order.data_owners = data_owners(subject).unwrap_or(&check.data_owners).clone();
-                for it in &mut order.resources {
-                    it.is_routine = true;
-                    it.absent.data_owners =
-                        order.data_owners.get(&it.spec.id).cloned().unwrap_or_default();
-                }
+                order.expect_data_owners(data_owners(subject).unwrap_or(&check.data_owners));
+                order.resources.iter_mut().for_each(|it| it.is_routine = true);
             }
         }
         Some(order)
+    }
+
+    /// Adds to a standby's precheck what its routine checks know, and the precheck cannot find out.
+    pub(super) fn share_knowledge(
+        &self,
+        view: View<'_>,
+        local: &LocalGroups,
+        group: &Group,
+        order: &mut ReadinessOrder,
+    ) {
+        let last_owners = self.checks.get(&Subject::Group(group.id.clone()));
+        let owners = self.shared_owners.of(view, local, &group.id).filter(|it| !it.is_empty());
+        if let Some(owners) = owners.or(last_owners.map(|it| &it.data_owners)) {
+            order.expect_data_owners(owners);
+        }
+
+        let of_node = self.report.iter().flat_map(|it| &it.node.faults);
+        let files = self.checks.get(&Subject::Files).and_then(|it| it.current(view.env.now));
+        let of_files =
+            self.compare_files(view.env, &order.cluster, group, files.map(|it| &it.files));
+        let report = local.report_of(view, &view.env.id);
+        let of_data = report.into_iter().flat_map(|it| data_faults(it, &group.id));
+        // A late routine check is no fault of this fresh one.
+        order.known_faults = (of_node.filter(|it| **it != ReadinessFault::Overdue).cloned())
+            .chain(of_files.unwrap_or_default())
+            .chain(of_data)
+            .collect();
     }
 
     pub(crate) fn on_input(
@@ -411,7 +435,7 @@ fn subjects(view: View<'_>, cluster: &Arc<Cluster>) -> Vec<Subject> {
 }
 
 /// Whether a result under one configuration is invalid under the other.
-fn differs<'a>(subject: &Subject, old: &'a Arc<Cluster>, new: &'a Arc<Cluster>) -> bool {
+pub(super) fn differs<'a>(subject: &Subject, old: &'a Arc<Cluster>, new: &'a Arc<Cluster>) -> bool {
     if Arc::ptr_eq(old, new) {
         return false;
     }

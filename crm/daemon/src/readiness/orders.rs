@@ -1,6 +1,7 @@
 //! Carries out a readiness order about a group, for a routine check or for a precheck.
 
 use super::group::{self, GroupCheck};
+use crate::executor::external_mounts::as_built_in;
 use crate::executor::{CallContext, ReadOnlyCalls, cancellation};
 use crate::setup_checks::group_faults;
 use crm_agents::metadata::ClaimKind;
@@ -30,6 +31,7 @@ pub(crate) async fn carry_out(
         () = cancellation(cancelled) => return None,
         fault = setup_fault(order) => fault,
     });
+    findings.faults.extend_from_slice(&order.known_faults);
     for (resource, check) in &order.health_checks {
         let subject = CheckSubject::Resource { group: group.clone(), resource: resource.clone() };
         let health = crate::checks::try_once(context, subject, check, cancelled).await?;
@@ -66,6 +68,7 @@ async fn stop_blocker(
     for (at, resource) in check.resources.iter().enumerate().filter(|it| it.1.spec.is_storage()) {
         let has_servers = has_mates || check.resources[at + 1..].iter().any(is_server);
         let operation = check.operation(resource);
+        let operation = as_built_in(&operation).unwrap_or(operation);
         let blocker = ReadOnlyCalls(context).stop_blocker(&operation, has_servers, cancelled).await;
         if blocker.is_some() {
             return blocker;

@@ -64,13 +64,20 @@ pub(super) fn of_detached_mount(recorded: &RecordedMount) -> Result<Vec<i32>, Fa
 
 /// The processes that have opened the disk itself for writing.
 pub(super) fn writers_of(disk: Number) -> Result<Vec<i32>, Failure> {
-    all(|pid| {
-        let process = directory(pid);
-        procfs::names(process.join("fd")).unwrap_or_default().iter().any(|name| {
-            let is_it = procfs::link(process.join("fd").join(name))
-                .is_ok_and(|path| path.starts_with("/dev") && device_number(&path) == Some(disk));
-            is_it && procfs::read(process.join("fdinfo").join(name)).is_ok_and(|text| writes(&text))
-        })
+    all(|pid| has_open(pid, disk, writes))
+}
+
+/// The processes that have opened the disk itself.
+pub(super) fn openers_of(disk: Number) -> Result<Vec<i32>, Failure> {
+    all(|pid| has_open(pid, disk, |_| true))
+}
+
+fn has_open(pid: i32, disk: Number, fdinfo_fits: impl Fn(&str) -> bool) -> bool {
+    let process = directory(pid);
+    procfs::names(process.join("fd")).unwrap_or_default().iter().any(|name| {
+        let is_it = procfs::link(process.join("fd").join(name))
+            .is_ok_and(|path| path.starts_with("/dev") && device_number(&path) == Some(disk));
+        is_it && procfs::read(process.join("fdinfo").join(name)).is_ok_and(|it| fdinfo_fits(&it))
     })
 }
 
@@ -157,7 +164,12 @@ pub(super) fn loops_on(mounts: &[&Mount]) -> Vec<(String, String)> {
     let loops = entries(Path::new("/sys/block")).filter_map(|device| {
         let file = procfs::read(device.join("loop/backing_file")).ok()?.trim().to_owned();
         let name = device.file_name()?.to_string_lossy().into_owned();
-        lies_within(Path::new(&file), mounts).then_some((name, file))
+        // A deleted file keeps its filesystem busy too.
+        let place = match file.strip_suffix(" (deleted)") {
+            Some(path) => Path::new(path).ancestors().skip(1).find(|it| locate(it).is_some())?,
+            None => Path::new(&file),
+        };
+        lies_within(place, mounts).then_some((name, file))
     });
     loops.collect()
 }
@@ -172,7 +184,7 @@ pub(super) fn kernel_users(mounts: &[&Mount]) -> Vec<String> {
 }
 
 pub(super) fn swap_files(mounts: &[&Mount]) -> Vec<String> {
-    let within = |path: &str| lies_within(Path::new(path.trim()), mounts);
+    let within = |path: &str| lies_within(Path::new(&path.replace("\\040", " ")), mounts);
     let mut found = Vec::new();
     let swaps = procfs::read("/proc/swaps").unwrap_or_default();
     for file in swaps.lines().skip(1).filter_map(|line| line.split_ascii_whitespace().next()) {

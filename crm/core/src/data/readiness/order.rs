@@ -58,6 +58,8 @@ pub struct ReadinessOrder {
     pub health_checks: Vec<(ResourceId, Arc<Check>)>,
     /// The groups whose set-up is compared with this machine.
     pub setup_of: SortedSet<GroupId>,
+    /// What other checks of this node have found against a start. A precheck reports these too.
+    pub known_faults: Vec<ReadinessFault>,
 }
 
 /// The result of one check. The default is a pass.
@@ -106,6 +108,15 @@ impl ReadinessOrder {
             files: SortedSet::new(),
             health_checks: Vec::new(),
             setup_of: SortedSet::new(),
+            known_faults: Vec::new(),
+        }
+    }
+
+    /// Has the agents compare this node's users with the owners of the data.
+    pub(crate) fn expect_data_owners(&mut self, owners: &SortedMap<ResourceId, String>) {
+        self.data_owners.clone_from(owners);
+        for it in &mut self.resources {
+            it.absent.data_owners = owners.get(&it.spec.id).cloned().unwrap_or_default();
         }
     }
 
