@@ -201,7 +201,7 @@ pub enum Rule {
     DependentsStopFirst,
     /// I12: a preview lets the cluster settle. Otherwise it misses what follows from a change.
     PreviewSettles,
-    /// R34: a group that gains a resource waits for the groups that lose one of the same agent.
+    /// R34: whatever an edit removes stops before whatever it adds starts.
     /// Otherwise a resource that is moved and changed in one edit runs twice.
     HandoverIsAwaited,
     /// R35: a changed service restarts on one node at a time. Otherwise a bad edit stops all copies.

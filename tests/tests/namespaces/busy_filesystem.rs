@@ -1,18 +1,20 @@
-//! A filesystem whose users may not be killed. The operator is warned before a move that would get
+//! A filesystem whose users a stop cannot end. The operator is warned before a move that would get
 //! the node fenced.
 
 use super::support::{HEARTBEAT, TWO, wait_whole};
+use crm_test_support::may_run;
 use crm_tests::namespaces::{Laboratory, Options};
+use std::path::Path;
 use std::time::Duration;
 
 const AT: &str = "/run/lock/data";
 const PATIENCE: Duration = Duration::from_secs(30);
 
-fn found() -> Laboratory {
+fn found(force_unmount: &str) -> Laboratory {
     let mut lab = Laboratory::new(Options::new(TWO, 1));
     let config = format!(
         "cluster: lab\n{}{HEARTBEAT}{}groups:\n  data:\n    prefer: [alpha, beta]\n    resources:\n\
-         \x20     - filesystem: {{device: none, at: {AT}, type: tmpfs, force_unmount: never, interval: 1s, timeouts: {{stop: 3s}}}}\n",
+         \x20     - filesystem: {{device: none, at: {AT}, type: tmpfs, force_unmount: {force_unmount}, interval: 1s, timeouts: {{stop: 3s}}}}\n",
         lab.nodes_yaml(),
         lab.fencing_yaml("10s", "300ms"),
     );
@@ -47,7 +49,7 @@ fn wait_told(lab: &Laboratory, used: bool) {
 
 #[test]
 fn move_that_would_fence_the_node_is_refused_with_the_reason() {
-    let lab = found();
+    let lab = found("never");
     let pid = user(&lab);
     wait_told(&lab, true);
     for (node, args) in [
@@ -72,7 +74,7 @@ fn move_that_would_fence_the_node_is_refused_with_the_reason() {
 
 #[test]
 fn forced_move_warns_that_the_node_is_fenced() {
-    let lab = found();
+    let lab = found("never");
     user(&lab);
     wait_told(&lab, true);
     let done = lab.node("beta").run("crm", &["migrate", "data", "--yes"]);
@@ -81,4 +83,24 @@ fn forced_move_warns_that_the_node_is_fenced() {
     assert!(told || done.code == 0, "{}{}", done.stdout, done.stderr);
     lab.wait_running("data", "beta");
     assert_eq!(lab.fenced(), ["alpha"], "{}", lab.logs());
+}
+
+#[test]
+fn move_is_refused_while_an_image_on_the_volume_is_mounted() {
+    if !may_run("a loop device", Path::new("/dev/loop-control").exists()) {
+        return;
+    }
+    let lab = found("term=1s kill=1s");
+    let alpha = lab.node("alpha");
+    alpha.script(&format!(
+        "cd /run/lock; mkdir image; truncate -s 4M {AT}/image; mkfs.ext4 -q {AT}/image; \
+         mount -o loop,ro {AT}/image image"
+    ));
+    let done = lab.node("beta").run("crm", &["migrate", "data"]);
+    assert!(done.code != 0 && done.stderr.contains("mounted at /run/lock/image"), "{done:?}");
+
+    alpha.script("umount /run/lock/image");
+    lab.node("beta").crm(&["migrate", "data"]);
+    lab.wait_running("data", "beta");
+    assert!(lab.fenced().is_empty(), "{}", lab.logs());
 }

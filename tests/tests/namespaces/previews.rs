@@ -258,6 +258,52 @@ services:
 }
 
 #[test]
+fn r34_a_service_that_turns_into_a_resource_or_back_stops_first() {
+    let mut lab = Laboratory::with_software(TWO, Path::new("/bin/false"), None);
+    let config = |resource: &str, service: &str| {
+        let web = format!("  web: {{prefer: alpha, resources: [vip: {WEB}/24, {resource}]}}\n");
+        let services = format!("services:\n  mail: {{kind: everywhere, {service}}}\n");
+        patient(&with_device(&lab, &web)) + if service.is_empty() { "" } else { &services }
+    };
+    let edits = [
+        (config("", "agent: lsb:mailer"), config("process: tail -f /dev/null", ""), "beta"),
+        (
+            config("lsb:mailer", ""),
+            config("", "agent: process, command: tail -f /dev/null"),
+            "alpha",
+        ),
+    ];
+    lab.found(&edits[0].0);
+    let alpha = lab.node("alpha");
+    let apply = |text: &str| {
+        std::fs::write(alpha.etc("cluster.yaml"), text).expect("an edit");
+        alpha.crm(&["apply", "--yes"]);
+    };
+    let slow =
+        "2i while [ $1 = stop ] && [ -e /run/lock/slow ]; do touch /run/lock/stops; sleep .1; done";
+    for node in lab.nodes.values() {
+        node.script(&format!(
+            "grep -q lock/slow $OPT/init.d/mailer || sed -i '{slow}' $OPT/init.d/mailer"
+        ));
+    }
+    let has = |node: &str, file: &str| lab.node(node).run("test", &["-e", file]).code == 0;
+    let new_runs = || TWO.iter().any(|node| !pids(&lab, node, "tail").is_empty());
+
+    for (old, new, slow_node) in &edits {
+        apply(old);
+        lab.wait("the script runs", LIMIT, |_| has(slow_node, "/run/lock/mailer.runs"));
+        lab.node(slow_node).script("touch /run/lock/slow");
+        apply(new);
+        lab.wait("its stop has begun", LIMIT, |_| has(slow_node, "/run/lock/stops"));
+        lab.beats("alpha", 10);
+        assert!(!new_runs(), "{}", lab.logs());
+
+        lab.node(slow_node).script("rm /run/lock/slow");
+        lab.wait("the program runs", LIMIT, |_| new_runs());
+    }
+}
+
+#[test]
 fn r34_the_failed_stop_of_a_removed_service_is_named_and_holds_up_only_its_node() {
     let mut lab = Laboratory::with_software(TWO, Path::new("/bin/false"), None);
     let groups = format!("  web: {{prefer: alpha, resources: [vip: {WEB}/24]}}\n");

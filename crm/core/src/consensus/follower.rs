@@ -158,6 +158,7 @@ impl Consensus {
             applied.record.config.digest != record.config.digest
                 || applied.record.retired != record.retired
                 || applied.record.rollouts != record.rollouts
+                || applied.record.handovers != record.handovers
                 || (!record.retired.is_empty()
                     && !applied.record.grants.keys().eq(record.grants.keys()))
         });

@@ -12,6 +12,9 @@ use std::sync::Arc;
 pub const CHANGES_MINOR: u8 = 5;
 /// The protocol version that added [`Handover::is_mutual`] and [`Record::last_ran`].
 pub(crate) const EDIT_ORDER_MINOR: u8 = 7;
+/// The protocol version in which a group that awaits a handover checks its new definition and is
+/// repaired by its old one, and in which the coordinator ends a mutual wait.
+pub(crate) const WAITING_EDITS_MINOR: u8 = 9;
 
 /// The attribute of a role that was found by an earlier definition of an observed service. Its value
 /// says why the new definition fails, and is empty until that has been tried.
@@ -30,16 +33,16 @@ pub struct Rollout {
     pub renamed_from: Option<GroupId>,
 }
 
-/// Resources of one agent that an edit may have moved between groups (R34).
+/// The order of an edit: what it removes stops before what it adds starts (R34).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Handover {
-    /// These groups may still run such a resource, although they no longer have it.
+    /// The groups that may still run a removed resource, and the removed services.
     pub from: SortedSet<GroupId>,
-    /// The groups that have gained such a resource. They start nothing until the groups in `from`
-    /// have stopped theirs.
+    /// The groups that have gained a resource, or the added services. They start nothing new until
+    /// those in `from` have stopped.
     pub to: SortedSet<GroupId>,
-    /// These groups both lose and gain, so they stop their old resources while they wait.
+    /// These groups wait for each other, so they stop their old resources while they wait.
     pub is_mutual: bool,
 }
 
@@ -65,7 +68,8 @@ pub(crate) fn running_definition(group: &Group, state: &GroupReport, record: &Re
 }
 
 impl Record {
-    /// R34: another group, with its owner, that may still run a resource which this one has gained.
+    /// R34: another group or a removed service, with a node on which it has yet to stop what this
+    /// group may have gained.
     pub(crate) fn awaited_handover(&self, group: &GroupId) -> Option<(&GroupId, &NodeId)> {
         self.awaited_handovers(group).next()
     }
@@ -91,10 +95,25 @@ impl Record {
         let handovers = self.handovers.values().filter(move |it| it.is_mutual == is_mutual);
         let awaited = handovers.filter(|it| it.to.contains(group));
         let from = awaited.flat_map(|it| &it.from).filter(move |from| *from != group);
-        from.filter_map(|from| Some((from, self.owner(from)?)))
+        from.filter_map(|from| Some((from, self.still_runs_on(from)?)))
     }
 
-    /// R34: whether this node still has a removed service that this added one has to wait for.
+    /// A node that may run the old definition of this group or service.
+    pub(crate) fn still_runs_on(&self, id: &GroupId) -> Option<&NodeId> {
+        self.owner(id).or_else(|| self.rollouts.get(id)?.earlier.keys().next())
+    }
+
+    /// Whether all that this group awaits are waiting too, so that only their checks may be missing
+    /// for a common stop.
+    pub(crate) fn may_stop_together(&self, group: &GroupId) -> bool {
+        self.retired.contains_key(group)
+            && self.awaited_handovers(group).all(|(other, _)| {
+                self.awaited_handover(other).is_some() && !self.intents.in_maintenance(other)
+            })
+    }
+
+    /// R34: whether this added service has to wait, for a removed service on this node, or for a
+    /// group's removed resource on any node.
     pub(crate) fn awaits_former_service(&self, service: &GroupId, node: &NodeId) -> bool {
         let is_outdated = |id: &GroupId| self.earlier_definition(id, node).is_some();
         let mut awaited = self.handovers.values().filter(|it| it.to.contains(service));
@@ -102,7 +121,8 @@ impl Record {
             // Until the rollout reaches the node, the new service's name stands for the service
             // that it replaces.
             let stands_for_former = handover.from.contains(service) && is_outdated(service);
-            !stands_for_former && handover.from.iter().any(is_outdated)
+            let awaits_group = |id| self.retired.contains_key(id) && !is_outdated(service);
+            !stands_for_former && handover.from.iter().any(|id| is_outdated(id) || awaits_group(id))
         })
     }
 

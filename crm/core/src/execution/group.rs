@@ -50,6 +50,10 @@ pub(super) struct GroupState {
     pub(super) retry: Backoff,
     pub(super) edit: Edit,
     pub(super) fallback: Fallback,
+    /// The group keeps its old definition until others have stopped their old resources (R34).
+    pub(super) awaits_handover: bool,
+    /// It checks its new definition meanwhile, because the others may be waiting for that.
+    pub(super) may_stop_together: bool,
     /// The group starts nothing until other edited groups have stopped their old resources (R34).
     pub(super) awaits_other_stops: bool,
     pub(super) restarts: Restarts,
@@ -97,6 +101,8 @@ impl GroupState {
             retry: Backoff::default(),
             edit: Edit::default(),
             fallback: Fallback::default(),
+            awaits_handover: false,
+            may_stop_together: false,
             awaits_other_stops: false,
             restarts: Restarts::new(restarts_done),
             validation: Validation::default(),
@@ -125,7 +131,19 @@ impl GroupState {
     /// The wanted state, unless this node has a reason of its own to stop the group.
     pub(super) fn goal(&self) -> Want {
         let has_given_up = self.want == Want::Run && self.gave_up.is_some();
-        if has_given_up || self.retiring || self.order.must_stop() { Want::Stop } else { self.want }
+        match self.want {
+            _ if has_given_up || self.retiring || self.order.must_stop() => Want::Stop,
+            Want::Run if self.awaits_handover && !self.can_keep_old_definition() => Want::Hold,
+            want => want,
+        }
+    }
+
+    /// Whether a start would be one of the old resources. A restart would install the new ones.
+    pub(super) fn can_keep_old_definition(&self) -> bool {
+        let is_held =
+            matches!(self.edit.clearance(), Some(Clearance::Awaited | Clearance::Withdrawn));
+        (is_held || (self.awaits_fallback() && self.edit.incoming().is_none()))
+            && !self.restarts.is_under_way()
     }
 
     pub(super) fn orders(&self) -> GroupOrders {

@@ -59,6 +59,8 @@ impl LocalGroups {
             self.executor.hold(waiting.chain(applied.record.intents.maintained.keys()));
             let known = known_groups(view, &applied.cluster);
             self.executor.configure(view.env.now, &known);
+            // A group that is new to the executor may have to wait too.
+            self.executor.follow_edits(&applied.record);
             self.controllers.configure(view.env.now, &known);
         }
         self.report_again();
@@ -132,7 +134,8 @@ fn without_waiting_groups(cluster: &Arc<Cluster>, record: &Record) -> Arc<Cluste
         !record.grants.contains_key(&group.id)
             && leftovers.may_run_elsewhere(cluster, &group.id, record)
     };
-    if record.retired.is_empty() || !cluster.groups.iter().any(waits) {
+    let is_settled = record.retired.is_empty() && record.handovers.is_empty();
+    if is_settled || !cluster.groups.iter().any(waits) {
         return cluster.clone();
     }
     let groups = cluster.groups.iter().filter(|group| !waits(group)).cloned().collect();

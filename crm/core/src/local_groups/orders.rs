@@ -33,8 +33,8 @@ pub(crate) fn group_want(
 ) -> Want {
     match grant_on(record, group, node).map(permission) {
         None | Some(Permission::Lapsed) => Want::Stop,
-        Some(Permission::Start) if record.awaited_handover(&group.id).is_none() => Want::Run,
-        Some(Permission::Start | Permission::Keep) => Want::Hold,
+        Some(Permission::Start) => Want::Run,
+        Some(Permission::Keep) => Want::Hold,
     }
 }
 

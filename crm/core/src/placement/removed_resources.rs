@@ -90,7 +90,7 @@ impl Leftovers {
         group: &Group,
         record: &'a Record,
     ) -> Option<(&'a GroupId, &'a NodeId)> {
-        if record.retired.is_empty() {
+        if record.retired.is_empty() && record.handovers.is_empty() {
             return None;
         }
         let holders = self.0.get_or_init(|| {

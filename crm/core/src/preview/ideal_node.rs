@@ -6,7 +6,7 @@ use super::reported_state::{Gap, gap};
 use super::{Log, Step};
 use crate::data::config_change::running_definition;
 use crate::data::data_report::{CheckRequest, PeerCopy};
-use crate::data::packet::{Eligibility, GroupPhase, GroupReport, Report};
+use crate::data::packet::{Eligibility, GroupPhase, GroupReport, Report, RestartValidation};
 use crate::data::record::{GrantState, Record};
 use crate::data::status::{NeedReport, NeedState};
 use crate::execution::{GroupOrders, Present, Want};
@@ -234,8 +234,12 @@ impl IdealNode {
         let mut state = self.report.groups.remove(id).unwrap_or_default();
 
         let restarts = record.intents.restarts.get(id).copied().unwrap_or(0);
+        // Its checks pass, and it keeps its old definition while it awaits a handover (R34).
+        state.validation.take_if(|it| *it == RestartValidation::Running);
+        let permission =
+            record.awaited_handover(id).map_or(Permission::Start, |_| Permission::Keep);
         let orders = GroupOrders {
-            want: group_want(record, group, &self.id, |_| Permission::Start),
+            want: group_want(record, group, &self.id, |_| permission),
             in_maintenance: record.intents.in_maintenance(id),
             restarts: restarts > state.restarts_done,
             edited_from: (replaces || adds).then_some(kept),

@@ -92,11 +92,6 @@ impl Resource {
         Resource { id, version: 0, fails_on: None, agent }
     }
 
-    /// Each init script is an agent of its own.
-    pub(super) fn has_agent_of(&self, other: &Resource) -> bool {
-        self.agent == other.agent && (self.agent != Agent::Script || self.id == other.id)
-    }
-
     /// Its agent, and its settings.
     fn text(&self) -> (String, String) {
         let Resource { id, version, .. } = self;

@@ -108,8 +108,8 @@ pub enum Reason {
     #[error("{}", .0.reason())]
     OtherCopy(OtherCopy),
     #[error(
-        "it waits until node {node} has stopped the resources that it takes over from group \
-         {group}; if that stop failed: `crm clear {group}`"
+        "it waits until node {node} has stopped what an edit has removed from {group}; if \
+         that stop failed: `crm clear {group}`"
     )]
     AwaitsFormerGroup { node: NodeId, group: GroupId },
     #[error("granted to node {node}")]

@@ -129,7 +129,7 @@ impl GroupState {
         counters: Option<&SortedMap<GroupId, u64>>,
         rules: &EditRules,
     ) {
-        if self.validation.has_passed(Restart::Edit) {
+        if self.validation.has_passed(Restart::Edit) && !self.awaits_handover {
             self.edit.decide(Clearance::Given);
         }
         self.examine_edit(rules);
@@ -198,12 +198,17 @@ impl GroupState {
     /// Makes the checks that are due, in the place of a status check of one resource.
     pub(crate) fn begin_validation(&mut self, now: Time, rules: &EditRules, outputs: &mut Outputs) {
         // A result must be fresh when the restart begins. A service's standby has no goal here.
-        let may_restart = self.goal() == Want::Run || self.restarts.of_service().is_some();
+        // Others may be waiting for the edit of a group that cannot start before them (R34).
+        let is_blocking = self.goal() == Want::Hold
+            && (self.awaits_handover || (self.holds_edit() && self.all_stopped_from(0)));
+        let may_restart =
+            self.goal() == Want::Run || self.restarts.of_service().is_some() || is_blocking;
         let Validation { planned: Some((_, tested)), stage: Stage::Due, .. } = &self.validation
         else {
             return;
         };
-        if self.maintenance || !may_restart || self.fallback.is_starting() {
+        let is_early = self.awaits_handover && !self.may_stop_together;
+        if self.maintenance || !may_restart || is_early || self.fallback.is_starting() {
             return;
         }
 

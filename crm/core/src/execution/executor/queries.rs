@@ -40,26 +40,19 @@ impl Executor {
         self.services.iter().filter_map(health).collect()
     }
 
-    /// The services that may not start yet, because a removed service of the same agent is still
-    /// stopping. Both may be the same program (R34).
+    /// The services that may not start yet, because a removed service is still stopping. Both
+    /// may be the same program (R34).
     pub(crate) fn services_awaiting_a_stop(
         &self,
         is_removed: impl Fn(&GroupId) -> bool,
     ) -> Vec<&GroupId> {
         let services = || self.services.iter().filter_map(|id| self.groups.get(id));
-        let outgoing = services().filter(|it| {
+        let is_stopping = services().any(|it| {
             (it.retiring || is_removed(&it.id))
                 && !(it.all_stopped_from(0) || it.is_stuck() || it.maintenance)
         });
-
-        let mut waiting = Vec::new();
-        for old in outgoing.flat_map(|it| &it.resources) {
-            let same = services().filter(|it| {
-                it.resources.iter().any(|new| new.spec.agent == old.spec.agent && !new.may_have_run)
-            });
-            waiting.extend(same.map(|it| &it.id));
-        }
-        waiting
+        let is_new = |it: &&GroupState| it.resources.iter().any(|new| !new.may_have_run);
+        services().filter(|it| is_stopping && is_new(it)).map(|it| &it.id).collect()
     }
 
     /// The resources that may run here, by the definitions that they were started with.

@@ -36,7 +36,8 @@ impl GroupState {
         // Each step starts, cancels or decides one thing, so the bound is never reached.
         for _ in 0..16 + 8 * self.resources.len() {
             self.review_fallback(now, outputs);
-            let may_start = !self.awaits_other_stops && !self.awaits_fallback();
+            let may_start = (!self.awaits_other_stops || self.can_keep_old_definition())
+                && !self.awaits_fallback();
             let step = next_step::act(self).filter(|step| may_start || !step.is_for_start());
             let allowed = self.filter_by_order(now, step);
             let allowed = allowed.filter(|step| !self.drains_before(now, *step, rules, outputs));

@@ -12,7 +12,13 @@ use crate::planning::runs::{end_rollouts, needs_no_restart};
 use crate::types::id::{GroupId, ServiceId};
 
 /// Notes on which nodes each service runs by another definition than the one in `after`.
-pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluster) {
+/// `groups_wait`: groups will wait until the removed services have stopped on all nodes (R34).
+pub(super) fn begin_rollouts(
+    next: &mut Record,
+    before: &Cluster,
+    after: &Cluster,
+    groups_wait: bool,
+) {
     let is_managed = |id: &GroupId| before.managed_by(id).or(after.managed_by(id)).is_some();
     let removed = before.service_groups().filter(|old| after.service_group(&old.id).is_none());
     let added = after.service_groups().filter(|new| before.service_group(&new.id).is_none());
@@ -24,13 +30,9 @@ pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluste
     added.retain(|service| {
         !is_managed(&service.id) && renames.iter().all(|(_, new)| new.id != service.id)
     });
-    for new in &added {
-        // One rollout for each agent is enough. The other services follow it from node to node.
-        let is_first = added.iter().find(|other| have_same_agent(other, new)) == Some(new);
-        if is_first && let Some(pair) = replacement(next, before, after, &renames, new) {
-            renames.push(pair);
-        }
-    }
+    // One rollout is enough. The other services follow it from node to node.
+    let replaced = replacement(next, (before, after), &renames, groups_wait);
+    renames.extend(replaced);
 
     let mut rollouts = std::mem::take(&mut next.rollouts);
     for old in before.service_groups() {
@@ -96,35 +98,35 @@ pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluste
     }
     end_rollouts(next);
     for service in added {
-        await_removed_services(next, after, service);
+        await_removed_services(next, (before, after), service);
     }
 }
 
-/// Chooses a removed and an added service with the agent of `sample`, and makes no claim that they
-/// are the same. The added one's rollout stops the removed one, so those are preferred that most
-/// groups need. A rollback has to continue the rollout that it undoes.
+/// Chooses a removed and an added service of one agent, and makes no claim that they are the same.
+/// The added one's rollout stops the removed one, so those are preferred that most groups need. A
+/// rollback has to continue the rollout that it undoes, even if groups wait.
 fn replacement<'a>(
     next: &Record,
-    before: &'a Cluster,
-    after: &'a Cluster,
+    (before, after): (&'a Cluster, &'a Cluster),
     renames: &[(&Group, &Group)],
-    sample: &Group,
+    groups_wait: bool,
 ) -> Option<(&'a Group, &'a Group)> {
     let only_in = |one: &'a Cluster, other: &'a Cluster| {
         one.everywhere.iter().filter(move |service| {
             other.service_group(&service.id).is_none()
-                && have_same_agent(service, sample)
                 && renames.iter().all(|(old, new)| old.id != service.id && new.id != service.id)
         })
     };
+    let is_rollback = |(old, new): &(&Group, &Group)| {
+        let rollout = next.rollouts.get(&old.id);
+        rollout.is_some_and(|rollout| rollout.earlier.values().any(|old| old.id == new.id))
+    };
     let added = || only_in(after, before).filter(|new| !next.rollouts.contains_key(&new.id));
     let pairs = only_in(before, after).flat_map(|old| added().map(move |new| (old, new)));
-    pairs.max_by_key(|(old, new)| {
-        let rollout = next.rollouts.get(&old.id);
-        let is_rollback =
-            rollout.is_some_and(|rollout| rollout.earlier.values().any(|old| old.id == new.id));
+    let pairs = pairs.filter(|it| have_same_agent(it.0, it.1) && (!groups_wait || is_rollback(it)));
+    pairs.max_by_key(|pair @ (old, new)| {
         let users = before.dependents(old.id.as_str()).chain(after.dependents(new.id.as_str()));
-        (is_rollback, next.intents.in_maintenance(&old.id), users.count())
+        (is_rollback(pair), next.intents.in_maintenance(&old.id), users.count())
     })
 }
 

@@ -3,10 +3,11 @@
 use super::changed_services::{begin_rollouts, name_in_use, replaced_database};
 use super::handovers::{begin_handovers, mutual_wait};
 use super::last_ran;
+use super::order::gaining_groups;
 use super::renames::{carry_grant, carry_intents, renamed_groups};
 use crate::consensus::View;
 use crate::data::command::{Outcome, refused};
-use crate::data::config_change::{CHANGES_MINOR, EDIT_ORDER_MINOR};
+use crate::data::config_change::{CHANGES_MINOR, WAITING_EDITS_MINOR};
 use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::placement::removed_resources;
@@ -26,11 +27,15 @@ pub(crate) fn check_change(
     let mut next = record.clone();
     carry_over(view, &mut next, before, after);
 
-    if let Some([one, other]) = mutual_wait(&next, after) {
+    if !view.all_understand(WAITING_EDITS_MINOR)
+        && let Some([one, other]) = mutual_wait(&next, after)
+    {
         return Err(refused(
-            format!("groups {one} and {other} both lose and gain resources, which could run twice"),
-            "change one group at a time; for a swap, first apply a configuration without the old \
-             resources, and then add the new ones",
+            format!(
+                "groups {one} and {other} would wait for each other's stops, which a node of an \
+                 earlier release cannot arrange"
+            ),
+            "change one group at a time, or upgrade all nodes first",
         ));
     }
     if let Some((name, service)) = name_in_use(&next, after) {
@@ -92,18 +97,13 @@ pub(crate) fn carry_over(
     }
     let before = &renamed;
 
-    let retired_before = next.retired.clone();
+    let gaining = gaining_groups(before, after, &next.retired);
     removed_resources::keep(next, before, after);
     if is_upgraded && Rule::ChangeIsRolledOut.holds() {
-        begin_rollouts(next, before, after);
+        begin_rollouts(next, before, after, !gaining.is_empty());
     }
     if is_upgraded && Rule::HandoverIsAwaited.holds() {
-        begin_handovers(
-            next,
-            &retired_before,
-            (before, after),
-            view.all_understand(EDIT_ORDER_MINOR),
-        );
+        begin_handovers(view, next, (before, after), gaining);
     }
     forget_what_is_gone(next, before, after);
 

@@ -14,6 +14,7 @@ pub(crate) fn forget_what_ended(scene: Scene<'_>, current: &Record, next: &mut R
         return;
     }
     let reports = scene.reports();
+    let held_up = handovers::held_up(current, scene.cluster);
     for (id, grant) in &current.grants {
         let report = reports.get(&grant.owner).filter(|report| report.applied == current.stamp);
         let Some(state) = report.and_then(|report| report.groups.get(id)) else { continue };
@@ -22,7 +23,7 @@ pub(crate) fn forget_what_ended(scene: Scene<'_>, current: &Record, next: &mut R
         }
         let Some(group) = scene.cluster.group(id) else { continue };
 
-        last_ran::note_report(scene.view, next, scene.cluster, group, state);
+        last_ran::note_report(scene, next, group, state, held_up.contains_key(id));
         if !state.redefining && !next.last_ran.contains_key(id) {
             next.retired.remove(id);
         } else if state.held_edit().is_some() && !state.withheld.is_empty() {
@@ -33,7 +34,7 @@ pub(crate) fn forget_what_ended(scene: Scene<'_>, current: &Record, next: &mut R
             next.retired.insert(id.clone(), removed_resources::as_recorded(running));
         }
     }
-    handovers::skip_deferred_stops(scene, current, next);
+    handovers::follow_reports(scene, current, next);
 }
 
 /// Drops the entries that have ended with a grant or a rollout. Call it after the grants have

@@ -1,73 +1,68 @@
 //! Keeps the order of edits in the record, as handovers, until the old resources have stopped (R34).
 //!
-//! `order.rs` decides who waits for whom. Services wait for each other on each node instead.
+//! `order.rs` decides who waits for whom. A group that waits keeps its old definition. Groups that
+//! wait for each other stop together, once all of them can. Services wait for each other on each
+//! node instead.
 
-use super::order::{Cause, Unfinished, Wait, kinds_of, order_of_edit};
-use crate::data::config_change::Handover;
+use super::order::{added_services, losing_groups, removed_services};
+use crate::consensus::View;
+use crate::data::config_change::{EDIT_ORDER_MINOR, Handover, WAITING_EDITS_MINOR};
+use crate::data::packet::{GroupPhase, GroupReport};
 use crate::data::record::Record;
 use crate::model::{Cluster, Group};
-use crate::placement::removed_resources::{Leftovers, left};
+use crate::placement::NodeSituation;
+use crate::placement::removed_resources::Leftovers;
+use crate::planning::node_situations::situations;
 use crate::planning::scene::Scene;
-use crate::types::id::GroupId;
+use crate::types::id::{GroupId, NodeId};
 use crm_collections::{SortedMap, SortedSet};
-use std::sync::Arc;
 
-/// Call it once `next.retired` is up to date. `retired_before` is its value before this edit.
+/// Call it once `next.retired` and `next.rollouts` are up to date.
 pub(super) fn begin_handovers(
+    view: View<'_>,
     next: &mut Record,
-    retired_before: &SortedMap<GroupId, Arc<Group>>,
     (before, after): (&Cluster, &Cluster),
-    allows_mutual: bool,
+    gaining: SortedSet<GroupId>,
 ) {
-    release_needless_waits(next, after);
+    let configured = SortedSet::from_iter(after.all_groups().map(|group| &group.id));
+    for Handover { to, .. } in next.handovers.values_mut() {
+        to.retain(|id| configured.contains(id));
+    }
+    end_handovers(next);
 
-    let postponed = next.retired.keys().filter(|id| is_edit_postponed(next, id)).cloned().collect();
-    let (retired, last_ran) = (&next.retired, &next.last_ran);
-    let unfinished = Unfinished { retired_before, retired, last_ran, postponed };
-    for Wait { cause, from, to, is_mutual } in order_of_edit(before, after, &unfinished) {
-        if allows_mutual || !is_mutual {
-            add_handover(&mut next.handovers, &key_of(cause), Handover { from, to, is_mutual });
+    let losing = losing_groups(next, before, after);
+    let waits = [
+        ("groups", losing.clone(), gaining.clone()),
+        ("removed services", removed_services(next, after), gaining),
+        ("added services", losing, added_services(before, after)),
+    ];
+    for (kind, from, to) in waits {
+        // A group orders its own resources.
+        if from.len() > 1 || to.len() > 1 || from != to {
+            add_handover(&mut next.handovers, kind, Handover { from, to, is_mutual: false });
         }
+    }
+
+    // A coordinator of an earlier release would not end a mutual wait.
+    if view.all_understand(EDIT_ORDER_MINOR) && !view.all_understand(WAITING_EDITS_MINOR) {
+        stop_together(next, |next, id| !next.last_ran.contains_key(id));
     }
     end_handovers(next);
 }
 
-/// The name under which every release stores a handover.
-fn key_of(cause: Cause) -> String {
-    match cause {
-        Cause::SameAgent { agent } => agent,
-        Cause::SameName { agent, name } => format!("{agent} {name}"),
-        Cause::Disk => "any mounted disk".to_owned(),
-    }
-}
-
-/// Whether the group may keep its old resources until an operator acts.
-fn is_edit_postponed(record: &Record, id: &GroupId) -> bool {
-    record.intents.maintained.contains_key(id)
-        || record.last_ran.contains_key(id)
-        || record.awaited_handover(id).is_some()
-}
-
-/// A group stops waiting once it has no resource of any kind that the awaited groups lose.
-fn release_needless_waits(next: &mut Record, after: &Cluster) {
-    let Record { handovers, retired, .. } = next;
-    for Handover { from, to, .. } in handovers.values_mut() {
-        let awaited = from.iter().filter_map(|id| retired.get(id));
-        let lost = awaited.flat_map(|old| left(old, after.group(&old.id)));
-        let kinds = SortedSet::from_iter(lost.flat_map(kinds_of));
-        let has_such_kind = |group: &Group| {
-            group.resources.iter().flat_map(kinds_of).any(|kind| kinds.contains(&kind))
-        };
-        to.retain(|id| after.group(id).is_none_or(has_such_kind));
-    }
-}
-
-/// Makes an added service wait, on each node, for the removed services of its agent.
-pub(super) fn await_removed_services(next: &mut Record, after: &Cluster, added: &Group) {
+/// Makes an added service wait, on each node, for the services that this edit removes, and for
+/// those of its agent that earlier edits have removed.
+pub(super) fn await_removed_services(
+    next: &mut Record,
+    (before, after): (&Cluster, &Cluster),
+    added: &Group,
+) {
     let is_awaited = |id: &GroupId, old: &Group| {
         let is_renamed =
             after.service_group(id).is_some_and(|new| new.consists_of(old.resources.iter()));
-        after.service_group(&old.id).is_none() && !is_renamed && have_same_agent(old, added)
+        after.service_group(&old.id).is_none()
+            && !is_renamed
+            && (before.service_group(&old.id).is_some() || have_same_agent(old, added))
     };
     let rollouts = next.rollouts.iter();
     let awaited =
@@ -97,23 +92,74 @@ fn add_handover(handovers: &mut SortedMap<String, Handover>, kind: &str, new: Ha
     handover.to.extend(new.to);
 }
 
-/// The groups of a mutual handover are down while they wait. So they do not wait for a stop that an
-/// operator has put off. They do wait for a silent owner and a failed stop, which fencing ends.
-pub(super) fn skip_deferred_stops(scene: Scene<'_>, current: &Record, next: &mut Record) {
-    let waits = |id: &GroupId| current.awaited_handover(id).is_some();
-    for Handover { from, to, .. } in
-        next.handovers.values_mut().filter(|handover| handover.is_mutual)
-    {
-        let all_wait = to.iter().all(waits);
-        from.retain(|id| {
-            let Some(owner) = current.owner(id) else { return false };
-            let report = scene.report_of(owner).filter(|report| report.applied == current.stamp);
-            let is_deferred = current.intents.maintained.contains_key(id)
-                || report.and_then(|report| report.groups.get(id)?.held_edit()).is_some()
-                || (waits(id) && !all_wait);
-            !is_deferred
-        });
+/// Ends the waits that the reports under the `current` record show to be over.
+pub(super) fn follow_reports(scene: Scene<'_>, current: &Record, next: &mut Record) {
+    if next.handovers.is_empty() {
+        return;
     }
+    let state = |id: &GroupId| -> Option<&GroupReport> {
+        let report = scene.report_of(current.owner(id)?)?;
+        report.groups.get(id).filter(|_| report.applied == current.stamp)
+    };
+
+    // A later edit may have taken away what a group was waiting to start.
+    let is_complete = |it: &GroupReport| it.phase == GroupPhase::Running && !it.redefining;
+    // A machine that is off runs no service, although its rollout waits for its return.
+    let nodes = situations(scene.view, next, scene.cluster);
+    let is_off = |node: &NodeId| nodes.get(node) == Some(&NodeSituation::Gone);
+    let Record { handovers, rollouts, retired, .. } = next;
+    for Handover { from, to, .. } in handovers.values_mut() {
+        to.retain(|id| !state(id).is_some_and(is_complete));
+        if to.iter().all(|id| scene.cluster.group(id).is_some()) {
+            let may_run = |id| rollouts.get(id).is_some_and(|it| !it.earlier.keys().all(is_off));
+            *from = from
+                .iter()
+                .filter(|id| retired.contains_key(*id) || may_run(id))
+                .cloned()
+                .collect();
+        }
+    }
+
+    // A node of an earlier release makes no checks while it waits.
+    let awaits_checks = scene.view.all_understand(WAITING_EDITS_MINOR);
+    let can_stop = |it: &GroupReport| {
+        let is_checking = awaits_checks && it.redefining && it.validation.is_some();
+        let is_stuck = matches!(it.phase, GroupPhase::Unknown | GroupPhase::StopFailed);
+        !is_checking && !is_stuck && it.held_edit().is_none()
+    };
+    if scene.view.all_understand(EDIT_ORDER_MINOR) {
+        stop_together(next, |_, id| state(id).is_some_and(can_stop));
+    }
+}
+
+/// Lets the groups that wait only for each other stop their old resources. They are down until the
+/// last of them has done so, so none begins before all of them `can_stop`.
+fn stop_together(next: &mut Record, can_stop: impl Fn(&Record, &GroupId) -> bool) {
+    let one_way = Vec::from_iter(next.handovers.values().filter(|it| !it.is_mutual));
+    let waiting = one_way.iter().flat_map(|it| &it.to).filter(|id| {
+        one_way.iter().any(|it| it.from.contains(*id))
+            && next.awaited_handover(id).is_some()
+            && !next.intents.in_maintenance(id)
+            && can_stop(next, id)
+    });
+    let mut ready = SortedSet::from_iter(waiting.cloned());
+    while let Some(blocked) = one_way.iter().find(|it| {
+        it.to.iter().any(|id| ready.contains(id))
+            && it.from.iter().any(|id| !ready.contains(id) && next.still_runs_on(id).is_some())
+    }) {
+        ready.retain(|id| !blocked.to.contains(id));
+    }
+
+    let mut mutual = Vec::new();
+    for Handover { from, to, .. } in next.handovers.values_mut().filter(|it| !it.is_mutual) {
+        let stopping = &*to & &ready;
+        to.retain(|id| !ready.contains(id));
+        mutual.push(Handover { from: from.clone(), to: stopping, is_mutual: true });
+    }
+    for handover in mutual.into_iter().filter(|it| !it.to.is_empty()) {
+        add_handover(&mut next.handovers, "stops", handover);
+    }
+    next.last_ran.retain(|id, _| !ready.contains(id));
 }
 
 fn has_failed_stop(record: &Record, id: &GroupId) -> bool {
@@ -170,7 +216,7 @@ pub(crate) fn held_up(next: &Record, cluster: &Cluster) -> SortedMap<GroupId, Gr
     held_up
 }
 
-/// Two groups that would wait for each other, directly or through others.
+/// Two groups that wait for each other, directly or through others.
 pub(super) fn mutual_wait<'a>(next: &Record, cluster: &'a Cluster) -> Option<[&'a GroupId; 2]> {
     let waits_for = |one, other| next.awaited_handovers(one).any(|(from, _)| from == other);
     let all = cluster.groups.iter().map(|group| &group.id);

@@ -2,23 +2,34 @@
 //! start the group by it. While it has an owner, `retired` reserves those resources for it (I1).
 
 use crate::consensus::View;
-use crate::data::config_change::{EDIT_ORDER_MINOR, running_definition};
+use crate::data::config_change::{EDIT_ORDER_MINOR, WAITING_EDITS_MINOR, running_definition};
 use crate::data::packet::{GroupPhase, GroupReport};
 use crate::data::record::Record;
 use crate::model::{Cluster, Group, Resource, ResourceIndex};
 use crate::placement::removed_resources::{as_recorded, left};
+use crate::planning::scene::Scene;
+use crate::types::id::GroupId;
 
-/// Follows the owner's report, which it has made under the current record.
+/// Follows the owner's report, which it has made under the current record. `is_held_up`: the group
+/// waits for a stop that needs an operator (R34).
 pub(super) fn note_report(
-    view: View<'_>,
+    Scene { view, cluster, .. }: Scene<'_>,
     next: &mut Record,
-    cluster: &Cluster,
     group: &Group,
     state: &GroupReport,
+    is_held_up: bool,
 ) {
-    if !state.redefining && matches!(state.phase, GroupPhase::Starting | GroupPhase::Running) {
+    // It cannot start by either definition while a service that it needs waits for it.
+    let is_awaited_by_need = || {
+        let mut handovers = next.handovers.values().filter(|it| it.from.contains(&group.id));
+        handovers.any(|it| group.needs.iter().any(|need| it.to.contains(&GroupId::new(need))))
+    };
+    let has_begun = matches!(state.phase, GroupPhase::Starting | GroupPhase::Running);
+    let waits = is_held_up && state.redefining && view.all_understand(WAITING_EDITS_MINOR);
+
+    if (!state.redefining && has_begun) || (state.phase.is_stopped() && is_awaited_by_need()) {
         next.last_ran.remove(&group.id);
-    } else if state.held_edit().is_some() && state.deferred.is_some() {
+    } else if (waits || state.held_edit().is_some()) && state.deferred.is_some() {
         let running = running_definition(group, state, next);
         if view.all_understand(EDIT_ORDER_MINOR) && may_start(&running, cluster) {
             next.last_ran.insert(group.id.clone(), as_recorded(running));

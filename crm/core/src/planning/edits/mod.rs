@@ -15,7 +15,6 @@ mod last_ran;
 mod order;
 mod probation;
 mod renames;
-mod similar_settings;
 
 pub(crate) use config_change::{carry_over, check_change};
 pub(crate) use finished_edits::{drop_finished_edits, forget_what_ended};

@@ -26,11 +26,6 @@ pub(super) enum Fault {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Excuse {
-    /// Neither a name nor a parameter shows the move (AS7), and R34 leaves the old group out,
-    /// because a maintenance or a failed check postpones its edit.
-    HiddenMoveFromPostponedGroup,
-    /// The same, where the old group's edit is postponed because that group waits under R34.
-    HiddenMoveFromWaitingGroup,
     /// limits.md: a preview holds "provided that every start and stop succeeds".
     PreviewAssumesSuccess,
     /// limits.md: a moved and changed resource whose agent has no claims may be stopped by its new
@@ -50,7 +45,6 @@ pub(super) struct Oracle {
     /// Every configuration that the cluster has accepted. The last is in force.
     configs: Vec<Config>,
     has_failed_stop: [bool; 2],
-    is_in_maintenance: [bool; 2],
     step: Step,
 }
 
@@ -58,8 +52,6 @@ pub(super) struct Oracle {
 #[derive(Clone, Default)]
 struct Step {
     previewed: [Impact; 2],
-    /// What ran when the command was given.
-    ran: Vec<Entry>,
     /// The group worked when the command was given, and nothing of it has stopped since.
     works: [bool; 2],
     is_refused: bool,
@@ -69,13 +61,7 @@ struct Step {
 impl Oracle {
     pub(super) fn new(things: &'static Things) -> Oracle {
         let configs = vec![Config::first()];
-        Oracle {
-            things,
-            configs,
-            has_failed_stop: [false; 2],
-            is_in_maintenance: [false; 2],
-            step: Step::default(),
-        }
+        Oracle { things, configs, has_failed_stop: [false; 2], step: Step::default() }
     }
 
     pub(super) fn config(&self) -> Config {
@@ -95,16 +81,11 @@ impl Oracle {
             !self.has_failed_stop[group]
                 && self.configs.iter().any(|config| runs_exactly(config, group, running))
         });
-        let ran = running.iter().map(|it| it.entry).collect();
-        self.step = Step { previewed, ran, works, ..Step::default() };
+        self.step = Step { previewed, works, ..Step::default() };
     }
 
     pub(super) fn on_accepted_edit(&mut self, config: Config) {
         self.configs.push(config);
-    }
-
-    pub(super) fn on_maintenance(&mut self, group: usize, on: bool) {
-        self.is_in_maintenance[group] = on;
     }
 
     pub(super) fn on_refusal(&mut self) {
@@ -120,47 +101,10 @@ impl Oracle {
         self.step.has_failed_call = true;
     }
 
-    /// `other` is the entry by which the same thing runs already.
-    pub(super) fn judge_start(&self, started: Entry, other: Option<Entry>) -> Option<Finding> {
-        let Some(other) = other else {
-            return self.step.is_refused.then_some(Finding::Fault(Fault::RefusalChangesSomething));
-        };
-        let excuse = self.excuse_for_move(other, started);
-        Some(excuse.map_or(Finding::Fault(Fault::RunsTwice), Finding::Excused))
-    }
-
-    /// R34 leaves a group out only if its edit is postponed, it replaces resources of the agent,
-    /// and nothing shows that one of them moves.
-    fn excuse_for_move(&self, old: Entry, new: Entry) -> Option<Excuse> {
-        let (config, ran) = (self.config(), &self.step.ran);
-        let gains = || config.entries_of(old.group).filter(|it| !ran.contains(it));
-        let replaces = gains().any(|it| it.agent(self.things) == old.agent(self.things));
-        if old.group == new.group || !replaces || self.is_recognisable(old, new) {
-            return None;
-        }
-
-        if self.is_in_maintenance[old.group] || config.typo_in == Some(old.group) {
-            return Some(Excuse::HiddenMoveFromPostponedGroup);
-        }
-        let is_visible_move = |gained: Entry| {
-            let mut written = self.configs.iter().flat_map(|it| it.entries_of(new.group));
-            written.any(|it| it.thing == gained.thing && self.is_recognisable(it, gained))
-        };
-        let waits = gains().any(is_visible_move) || self.has_gained_by_earlier_edit(old.group);
-        waits.then_some(Excuse::HiddenMoveFromWaitingGroup)
-    }
-
-    /// Whether an earlier edit has moved a thing to this group, which waits since then (R34).
-    fn has_gained_by_earlier_edit(&self, group: usize) -> bool {
-        let [first, earlier, _, ..] = self.configs.as_slice() else { return false };
-        earlier.entries_of(group).any(|it| first.entries_of(group).all(|old| old.thing != it.thing))
-    }
-
-    /// Whether the text shows that two entries of one thing may be the same.
-    fn is_recognisable(&self, old: Entry, new: Entry) -> bool {
-        old.is_renamed == new.is_renamed
-            || old.is_changed == new.is_changed
-            || self.things[old.thing].is_recognisable
+    /// `runs_already`: the same thing runs by some entry.
+    pub(super) fn judge_start(&self, runs_already: bool) -> Option<Finding> {
+        let needless = self.step.is_refused.then_some(Fault::RefusalChangesSomething);
+        runs_already.then_some(Fault::RunsTwice).or(needless).map(Finding::Fault)
     }
 
     /// Judges the beginning of a stop of what runs by this entry. `caller` is the group for which

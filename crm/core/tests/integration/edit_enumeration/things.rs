@@ -7,8 +7,6 @@ pub(super) struct Thing {
     pub(super) names: [&'static str; 2],
     /// The first definition, and the one after a change: `AGENT NAME=VALUE;NAME=VALUE`.
     pub(super) definitions: [&'static str; 2],
-    /// The two definitions share a distinctive word, or mount a disk (R34).
-    pub(super) is_recognisable: bool,
 }
 
 /// Three things. At first, group `g` has two of them and group `h` has the last.
@@ -18,11 +16,7 @@ pub(super) const ALL: [&Things; 6] =
     [&SERVERS, &WORKERS, &REWRITTEN_SERVERS, &DIFFERENT_AGENTS, &DISKS, &ADDRESSES];
 
 const fn thing(names: [&'static str; 2], first: &'static str, changed: &'static str) -> Thing {
-    Thing { names, definitions: [first, changed], is_recognisable: true }
-}
-
-const fn rewritten(names: [&'static str; 2], first: &'static str, changed: &'static str) -> Thing {
-    Thing { is_recognisable: false, ..thing(names, first, changed) }
+    Thing { names, definitions: [first, changed] }
 }
 
 /// Each has its own directory. A change gives it another port.
@@ -63,11 +57,11 @@ const WORKERS: Things = [
     ),
 ];
 
-/// A change leaves nothing by which to recognise the server.
+/// A change leaves nothing by which to recognise the server, for the second not even its agent.
 const REWRITTEN_SERVERS: Things = [
-    rewritten(["erp", "books"], "process command=/opt/erp/run", "process command=/usr/bin/ledgerd"),
-    rewritten(["chat", "talk"], "process command=/opt/chat/run", "process command=/usr/bin/ircd"),
-    rewritten(["git", "forge"], "process command=/opt/git/run", "process command=/usr/bin/gitea"),
+    thing(["erp", "books"], "process command=/opt/erp/run", "process command=/usr/bin/ledgerd"),
+    thing(["chat", "talk"], "process command=/opt/chat/run", "ocf:ircd config=/etc/ircd.conf"),
+    thing(["git", "forge"], "process command=/opt/git/run", "process command=/usr/bin/gitea"),
 ];
 
 /// The last agent stands for an external one that marks no parameter as unique.

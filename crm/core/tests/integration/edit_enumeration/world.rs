@@ -109,7 +109,6 @@ impl World {
         let words = format!("maintenance {} {}", if on { "on" } else { "off" }, GROUPS[group]);
         let command = Command::Maintain { group: GROUPS[group].into(), on, lasts: None };
         let is_accepted = self.ask(&words, command);
-        self.oracle.on_maintenance(group, on);
         self.run_until_rest();
         is_accepted
     }
@@ -260,7 +259,7 @@ impl World {
         self.tell(format!("{} starts {}", GROUPS[new.entry.group], self.label(&new)));
         let mut running = self.agents.running.iter();
         let other = running.find(|it| it.entry.thing == new.entry.thing && **it != new);
-        let finding = self.oracle.judge_start(new.entry, other.map(|it| it.entry));
+        let finding = self.oracle.judge_start(other.is_some());
         if let Some(other) = other {
             self.tell(format!(
                 "but {} still runs {}",

@@ -186,7 +186,7 @@ fn r11_new_group_waits_for_a_resource_removed_from_another() {
     lab.run(Span::millis(500));
     let status = lab.status("b");
     let told = status.groups.iter().find(|group| group.id == "h".into()).map_or("", |h| &h.reason);
-    assert!(told.contains("waits until node a has stopped the resources that"), "{told}");
+    assert!(told.contains("waits until node a has stopped what an edit has removed"), "{told}");
     lab.run(Span::secs(10));
     once(&lab);
     assert_eq!(lab.holders("x"), ["b"], "{:?}\n{}", lab.replies, lab.log.join("\n"));

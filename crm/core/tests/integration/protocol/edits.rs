@@ -95,8 +95,12 @@ fn r34_groups_that_both_lose_and_gain_stop_before_either_starts() {
     apply(&mut lab, "b", 1, "device a b c | g@a:of=v h@b:of=w,top");
     lab.run(Span::secs(10));
 
-    let actions = Vec::from_iter(lab.done.iter().filter_map(|call| call.split(' ').next()));
-    assert_eq!(actions, ["stop", "stop", "stop", "start", "start", "start"], "{:?}", lab.done);
+    assert_eq!(
+        actions(&lab),
+        ["stop", "stop", "stop", "start", "start", "start"],
+        "{:?}",
+        lab.done
+    );
     assert!(lab.record().handovers.is_empty());
 }
 
@@ -124,7 +128,7 @@ fn r34_a_group_waits_for_the_stop_of_a_silent_owner() {
     lab.run(Span::secs(3));
     apply(&mut lab, "b", 1, "device a b c | g@a:of=v h@b:of=w");
     lab.run(Span::secs(5));
-    assert!(lab.holders("y").is_empty() && lab.holders("w").is_empty(), "{:#?}", lab.log);
+    assert!(lab.holders("y") == ["b"] && lab.holders("w").is_empty(), "{:#?}", lab.log);
 
     lab.cut.clear();
     lab.run(Span::secs(10));
@@ -132,21 +136,108 @@ fn r34_a_group_waits_for_the_stop_of_a_silent_owner() {
 }
 
 #[test]
-fn r34_a_group_does_not_stay_down_for_an_edit_that_waits() {
-    let mut lab = checked("device a b c | g@a:of=x h@b:of=y", &NODES);
-    apply(&mut lab, "b", 1, "device a b c | g@a:of=typo h@b:of=w");
+fn r34_a_group_keeps_its_old_definition_while_the_edit_of_another_fails_its_checks() {
+    let mut lab = checked("device a b c | g@a:of=x h@b,c:of=y", &NODES);
+    lab.done.clear();
+    apply(&mut lab, "b", 1, "device a b c | g@a:of=typo h@b,c:of=w");
     checking(&mut lab, &NODES, 4);
-    assert_eq!([lab.holders("x"), lab.holders("w")], [["a"], ["b"]], "{:#?}", lab.log);
+    assert!(lab.done.is_empty(), "{:?}", lab.done);
+
+    // It is still repaired, and taken over.
+    lab.machines.get_mut(&"b".into()).expect("a machine").running.remove("y");
+    checking(&mut lab, &NODES, 15);
+    assert_eq!(lab.holders("y"), ["b"], "{:#?}", lab.log);
+    lab.crash(&"b".into());
+    checking(&mut lab, &["a", "c"], 20);
+    assert_eq!([lab.holders("x"), lab.holders("y")], [["a"], ["c"]], "{:#?}", lab.log);
+
+    lab.done.clear();
+    apply(&mut lab, "a", 2, "device a b c | g@a:of=v h@b,c:of=w");
+    checking(&mut lab, &["a", "c"], 6);
+    assert_eq!(actions(&lab), ["stop", "stop", "start", "start"], "{:#?}", lab.log);
+    let record = lab.record();
+    assert!(record.handovers.is_empty() && record.last_ran.is_empty() && record.retired.is_empty());
 }
 
 #[test]
-fn r34_a_group_does_not_stay_down_for_the_maintenance_of_another() {
-    let mut lab = settled("device a b c | g@a:of=x h@b:of=y");
+fn r34_a_group_keeps_running_during_the_maintenance_of_another() {
+    let mut lab = checked("device a b c | g@a:of=x h@b:of=y", &NODES);
     ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
     lab.run(Span::secs(1));
-    apply(&mut lab, "b", 2, "device a b c | g@a:of=v h@b:of=w");
-    lab.run(Span::secs(4));
-    assert_eq!([lab.holders("x"), lab.holders("w")], [["a"], ["b"]], "{:#?}", lab.log);
+    lab.done.clear();
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=v h@b:of=unit1");
+    checking(&mut lab, &NODES, 4);
+    assert!(lab.done.is_empty(), "{:?}", lab.done);
+
+    ask(&mut lab, "b", 3, Command::Maintain { group: "g".into(), on: false, lasts: None });
+    checking(&mut lab, &NODES, 4);
+    assert_eq!(actions(&lab), ["stop", "stop", "start", "start"], "{:#?}", lab.log);
+}
+
+fn actions(lab: &Lab) -> Vec<&str> {
+    lab.done.iter().filter_map(|call| call.split(' ').next()).collect()
+}
+
+#[test]
+fn r34_all_that_is_removed_stops_before_anything_starts_across_agents_and_services() {
+    // Each with the number of stops and starts.
+    let edits = [
+        ("g@a:of=k,x h@b:of=y", "g@a:of=k h@b:of=y,unit1", 1, 1),
+        ("g@a:of=x#1 h@b:of=y#2", "g@a:of=v#2 h@b:of=w#1", 2, 2),
+        ("g@a:of=k,x h@b:of=y", "g@a:of=k h@b:of=y,port1", 1, 1),
+        ("g@a:of=k,x", "g@a:of=k s:of=unit1:everywhere", 1, 3),
+        ("g@a:of=x", "g@a:of=v:needs=s s:of=unit1:everywhere", 1, 4),
+        ("g@a:of=k s:of=x:everywhere", "g@a:of=k,unit1", 3, 1),
+        ("s:of=unit1:everywhere", "g@a:of=unit1", 3, 1),
+        ("s:of=x:everywhere", "s@a:of=unit1", 3, 1),
+        ("s:of=x#1:everywhere", "g@a:of=unit1 t:of=v#2:everywhere", 3, 4),
+        ("s:of=x:everywhere", "t:of=unit1:everywhere", 3, 3),
+    ];
+    for (old, new, stops, starts) in edits {
+        let mut lab = checked(&format!("device a b c | {old}"), &NODES);
+        lab.stop_takes = Span::secs(2);
+        lab.done.clear();
+        apply(&mut lab, "b", 1, &format!("device a b c | {new}"));
+        checking(&mut lab, &NODES, 1);
+        assert!(!actions(&lab).contains(&"start"), "{new}: {:?}", lab.done);
+
+        checking(&mut lab, &NODES, 10);
+        let mut actions = actions(&lab);
+        if !old.contains('@') && new.contains("everywhere") {
+            // Between services, the order holds on each node.
+            actions.sort_by_key(|action| *action == "start");
+        }
+        let expected = [vec!["stop"; stops], vec!["start"; starts]].concat();
+        assert_eq!(actions, expected, "{new}: {:#?}", lab.log);
+        assert!(lab.record().handovers.is_empty(), "{new}");
+    }
+}
+
+#[test]
+fn r34_a_group_that_the_edit_does_not_touch_does_not_wait() {
+    let mut lab = settled("device a b c | g@a:of=k,x h@b:of=y other@c,b:of=z");
+    ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
+    lab.run(Span::secs(1));
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=k h@b:of=y,unit1 other@c,b:of=z");
+    lab.run(Span::secs(2));
+    lab.crash(&"c".into());
+    lab.run(Span::secs(20));
+    assert!(lab.holders("unit1").is_empty() && lab.holders("z") == ["b"], "{:#?}", lab.log);
+}
+
+#[test]
+fn r34_a_removed_service_is_awaited_on_a_silent_node_but_not_on_a_dead_one() {
+    let mut lab = settled("device a b c | k@c:of=z s:of=x:everywhere");
+    lab.fence_fails = true;
+    lab.crash(&"c".into());
+    lab.run(Span::secs(10));
+    apply(&mut lab, "b", 1, "device a b c | k@c:of=z g@a:of=unit1");
+    lab.run(Span::secs(5));
+    assert!(lab.holders("unit1").is_empty(), "{:#?}", lab.log);
+
+    lab.fence_fails = false;
+    lab.run(Span::secs(60));
+    assert_eq!(lab.holders("unit1"), ["a"], "{:#?}", lab.log);
 }
 
 #[test]
@@ -179,9 +270,11 @@ fn two_mounts_and_a_maintenance() -> Lab {
 }
 
 #[test]
-fn r34_a_setting_that_both_groups_have_does_not_make_one_wait() {
+fn r34_an_earlier_change_in_place_that_is_postponed_does_not_hold_up_a_later_edit() {
     let mut lab = two_mounts_and_a_maintenance();
-    apply(&mut lab, "b", 2, "device a b c | g@a:of=v#1 h@b:of=w#1");
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=x#3 h@b:of=y#2");
+    lab.run(Span::secs(1));
+    apply(&mut lab, "b", 3, "device a b c | g@a:of=x#3 h@b:of=w#1");
     lab.run(Span::secs(4));
     assert_eq!(lab.holders("w"), ["b"], "{:#?}", lab.log);
 }
@@ -218,14 +311,9 @@ fn i1_a_disk_is_not_mounted_while_another_group_may_have_it_under_another_name()
     ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
     lab.run(Span::secs(1));
     lab.done.clear();
-    let both = "device a b c | g@a:of=mount1#sdc h@b:of=mount3#alias";
-    apply(&mut lab, "b", 2, both);
-    lab.run(Span::secs(4));
-    assert!(matches!(lab.replies.last(), Some((.., Outcome::Refused { .. }))), "{:?}", lab.replies);
-
     apply(&mut lab, "b", 3, "device a b c | g@a:of=mount1#sdc h@b:of=mount2#sdb");
     lab.run(Span::secs(4));
-    apply(&mut lab, "b", 4, both);
+    apply(&mut lab, "b", 4, "device a b c | g@a:of=mount1#sdc h@b:of=mount3#alias");
     lab.run(Span::secs(4));
     assert!(lab.done.is_empty(), "{:?}", lab.done);
 
@@ -260,54 +348,31 @@ fn r34_two_groups_that_keep_their_disks_may_change_the_agent_in_one_edit() {
 }
 
 #[test]
-fn r34_a_mount_that_keeps_its_disk_does_not_wait_for_another_groups_disk() {
-    let mut lab = settled("device a b c | g@a:of=mount1#sda h@b:of=mount2#sdb");
-    ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
-    lab.run(Span::secs(1));
-    apply(&mut lab, "b", 2, "device a b c | g@a:of=mount1#sdc h@b:of=mount3#sdb");
-    lab.run(Span::secs(4));
-    assert_eq!(lab.holders("mount3"), ["b"], "{:#?}", lab.log);
-}
-
-#[test]
-fn i1_a_swap_of_renamed_and_changed_resources_is_refused() {
-    let mut lab = two_mounts_and_a_maintenance();
-    apply(&mut lab, "b", 2, "device a b c | g@a:of=v#2 h@b:of=w#1");
-    lab.run(Span::secs(4));
-    assert!(matches!(lab.replies.last(), Some((.., Outcome::Refused { .. }))), "{:?}", lab.replies);
-    assert!(lab.done.is_empty(), "{:?}", lab.done);
-}
-
-#[test]
-fn i1_a_swap_of_resources_that_differ_only_in_the_order_of_words_is_refused() {
-    let mut lab = settled("device a b c | g@a:of=x#1-to-2 h@b:of=y#2-to-1");
-    apply(&mut lab, "b", 1, "device a b c | g@a:of=v#2-to-1-new h@b:of=w#1-to-2-new");
-    lab.run(Span::secs(4));
-    assert!(matches!(lab.replies.last(), Some((.., Outcome::Refused { .. }))), "{:?}", lab.replies);
-}
-
-#[test]
-fn r34_a_typo_holds_up_neither_an_unrelated_edit_nor_its_own_correction() {
+fn r34_a_typo_does_not_hold_up_its_own_correction() {
     let mut lab = checked("device a b c | g@a:of=x h@b:of=y", &NODES);
-    for (number, g, h, runs) in [(1, "typo", "y", "x"), (2, "typo", "w", "x"), (3, "v", "w", "v")] {
+    let steps = [("typo", "y", ["x", "y"]), ("typo", "w", ["x", "y"]), ("v", "w", ["v", "w"])];
+    for (number, (g, h, runs)) in (1..).zip(steps) {
         apply(&mut lab, "b", number, &format!("device a b c | g@a:of={g} h@b:of={h}"));
         checking(&mut lab, &NODES, 4);
-        assert_eq!([lab.holders(runs), lab.holders(h)], [["a"], ["b"]], "{:#?}", lab.log);
+        assert_eq!(runs.map(|it| lab.holders(it)), [["a"], ["b"]], "{:#?}", lab.log);
     }
 }
 
 #[test]
 fn r34_a_group_stops_waiting_when_an_edit_takes_the_gained_resource_away_again() {
-    let mut lab = settled("device a b c | g@a:of=x");
+    let mut lab = settled("device a b c | g@a:of=x h@b:of=y");
     ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
     lab.run(Span::secs(1));
-    apply(&mut lab, "b", 2, "device a b c | g@a:of=v h@b:of=unit1,w");
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=v h@b:of=y,w");
     lab.run(Span::secs(4));
-    assert!(lab.holders("unit1").is_empty());
+    assert!(lab.holders("w").is_empty());
 
-    apply(&mut lab, "b", 3, "device a b c | g@a:of=v h@b:of=unit1");
+    apply(&mut lab, "b", 3, "device a b c | g@a:of=v h@b:of=y");
     lab.run(Span::secs(4));
-    assert_eq!([lab.holders("x"), lab.holders("unit1")], [["a"], ["b"]], "{:#?}", lab.log);
+    ask(&mut lab, "b", 4, Command::Restart { group: "h".into() });
+    lab.done.clear();
+    lab.run(Span::secs(4));
+    assert_eq!(lab.done, ["stop y on b", "start y on b"], "{:#?}", lab.log);
 }
 
 #[test]

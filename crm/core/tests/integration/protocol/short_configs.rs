@@ -26,7 +26,8 @@ thread_local! {
 /// `measured` is `device` without a fixed wait in a tie. `:expiry=SECONDS` says when failures are
 /// forgotten. `:sync=on|required|off` makes the group the primary of a managed service on its
 /// preferred nodes, and `:edited` changes a parameter of that service. With `:strict` the group
-/// runs only where the check `link` passes.
+/// runs only where the check `link` passes. `:everywhere` makes it a service on all nodes, which
+/// others name in `:needs=SERVICE`.
 pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
     if IS_OLD.get() && text.contains("new-key") {
         return Err("unknown key `new-key`".to_owned());
@@ -95,10 +96,10 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         },
         _ => Fencing::None,
     };
-    let mut services = Vec::new();
+    let (mut services, mut everywhere) = (Vec::new(), Vec::new());
     let groups: Vec<Group> = groups
         .split_whitespace()
-        .map(|word| {
+        .filter_map(|word| {
             let mut options = word.split(':');
             let head = options.next().unwrap_or_default();
             let (name, prefer) = head.split_once('@').unwrap_or((head, ""));
@@ -108,6 +109,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
             let (mut follow, mut sync, mut expiry) = (None, None, 3600);
             let (mut params, mut requires) = (SortedMap::new(), vec![]);
             let (mut is_strict, mut only_preferred, mut early_takeover) = (false, false, false);
+            let (mut is_service, mut need) = (false, None);
             for option in options {
                 let (key, value) = option.split_once('=').unwrap_or((option, ""));
                 let named = || value.split(',').map(GroupId::new).collect();
@@ -122,7 +124,9 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                     "sync" => sync = Some(value),
                     "edited" => params = SortedMap::from([("edited".into(), "yes".into())]),
                     "block" => on_fail = OnFail::Block,
-                    "strict" => is_strict = true,
+                    "strict" => (is_strict, need) = (true, Some("link")),
+                    "needs" => need = Some(value),
+                    "everywhere" => is_service = true,
                     "early" => early_takeover = true,
                     "only" => only_preferred = true,
                     "unsafe" => unsafe_failover = true,
@@ -151,7 +155,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                 follow,
                 priority,
                 failure_expiry: Span::secs(expiry),
-                needs: is_strict.then(|| "link".into()).into_iter().collect(),
+                needs: need.into_iter().map(str::to_owned).collect(),
                 stops_on_need_failure: is_strict,
                 unsafe_failover,
                 ..Group::new(
@@ -167,13 +171,19 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                 group.resources = vec![service.server()];
                 services.push(service);
             }
-            group
+            everywhere.extend(is_service.then(|| group.clone()));
+            (!is_service).then_some(group)
         })
         .collect();
     let followed: SortedSet<_> =
         groups.iter().filter_map(|group| Some(group.follow.as_ref()?.service.clone())).collect();
     Ok(Cluster {
-        checks: groups.iter().any(|it| !it.needs.is_empty()).then(link_check).into_iter().collect(),
+        checks: groups
+            .iter()
+            .any(|it| it.stops_on_need_failure)
+            .then(link_check)
+            .into_iter()
+            .collect(),
         name: "test".into(),
         nodes,
         witness,
@@ -185,7 +195,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         groups,
         services: followed.into_iter().map(observed).chain(services).collect(),
         operators: vec![],
-        everywhere: Vec::new(),
+        everywhere,
         operate_only: Vec::new(),
         reset_connections: Default::default(),
         planned: with_update(),

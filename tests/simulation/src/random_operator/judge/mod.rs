@@ -134,8 +134,8 @@ impl Step<'_> {
         waits.then_some("it waits for a resource that a maintained group has lost")
     }
 
-    /// The edited units that wait (R34). Each has a resource of some agent, while a unit that is
-    /// maintained or waiting has lost a resource of the same agent.
+    /// The edited units that wait (R34), because one that is maintained or waiting has lost a
+    /// resource.
     fn waiting_for_maintenance(&self) -> SortedSet<u64> {
         let after = self.after;
         let is_deferred = |old: &Unit, waiting: &SortedSet<u64>| match after.draft.unit(old.id) {
@@ -143,11 +143,9 @@ impl Step<'_> {
             // The service that replaces it has inherited its maintenance.
             None => after.draft.services.iter().any(|service| after.is_maintained(service)),
         };
-        let waits_for = |unit: &Unit, old: &Unit| {
+        let has_lost = |old: &Unit| {
             let now = after.draft.unit(old.id).filter(|now| now.name == old.name);
-            let is_kept = |resource| now.is_some_and(|now| now.resources.contains(resource));
-            let mut lost = old.resources.iter().filter(|resource| !is_kept(resource));
-            lost.any(|lost| unit.resources.iter().any(|own| own.has_agent_of(lost)))
+            old.resources.iter().any(|it| !now.is_some_and(|now| now.resources.contains(it)))
         };
 
         let mut waiting = SortedSet::new();
@@ -155,7 +153,7 @@ impl Step<'_> {
             let mut others = after.earlier.iter().filter(|old| old.id != unit.id);
             !waiting.contains(&unit.id)
                 && after.edited.contains(&unit.id)
-                && others.any(|old| is_deferred(old, &waiting) && waits_for(unit, old))
+                && others.any(|old| is_deferred(old, &waiting) && has_lost(old))
         }) {
             waiting.insert(unit.id);
         }

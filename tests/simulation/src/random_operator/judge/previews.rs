@@ -253,14 +253,12 @@ impl Step<'_> {
             .then_some("a retry may have begun meanwhile")
     }
 
-    /// R34: the services of one agent that get new names follow one rollout from node to node.
+    /// R34: the services that get new names follow one rollout from node to node.
     fn failed_rival(&self, old: &Unit, new: &Unit) -> Excuse {
         let has_new_name =
             |unit: &&Unit| self.before.draft.services.iter().all(|known| known.name != unit.name);
         let mut rivals = self.after.draft.services.iter().filter(has_new_name);
-        let has_failed = |rival: &Unit| {
-            rival.resources[0].has_agent_of(&old.resources[0]) && self.failed_start(rival).is_some()
-        };
+        let has_failed = |rival: &Unit| self.failed_start(rival).is_some();
         (old.name != new.name && rivals.any(has_failed))
             .then_some("a new service that may replace it has failed")
     }

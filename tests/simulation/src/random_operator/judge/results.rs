@@ -66,7 +66,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// R34: an added service does not start beside a removed one of its agent. The removed one
+    /// R34: an added service does not start beside a removed one. The removed one
     /// stays on the nodes that the rollout has not reached, while another added one is broken.
     fn stuck_rollout(&self, service: &Unit, node: &str) -> Excuse {
         let after = self.after;
@@ -82,8 +82,8 @@ impl Step<'_> {
             here.any(|instance| is_removed(instance) || other.has(instance))
         };
         let is_stuck = outdated.any(|outdated| outdated.as_str() == node)
-            && broken.any(|it| it.resources[0].has_agent_of(&service.resources[0]) && is_kept(it));
-        is_stuck.then_some("a stuck rollout keeps a removed service of its agent on that node")
+            && broken.any(|it| it.id != service.id && is_kept(it));
+        is_stuck.then_some("a stuck rollout keeps a removed service on that node")
     }
 
     fn judge_old_definitions(&self) -> Judged {
@@ -141,9 +141,22 @@ impl Step<'_> {
             }
             for call in self.stops(service) {
                 let detail = format_args!("{} lost its last copy: {call:?}", service.name);
-                self.ensure(ROLLOUT, !call.others.is_empty(), None, detail)?;
+                let excuse = self.awaited_removal(service, new);
+                self.ensure(ROLLOUT, !call.others.is_empty(), excuse, detail)?;
             }
         }
         Ok(())
+    }
+
+    /// R34: a service that is renamed and changed counts as removed. It stops on all nodes before a
+    /// group starts what the same edit gives it.
+    fn awaited_removal(&self, old: &Unit, new: &Unit) -> Excuse {
+        let gains = |group: &Unit| {
+            let earlier = self.before.draft.groups.iter().find(|it| it.name == group.name);
+            group.resources.iter().any(|it| !earlier.is_some_and(|old| old.resources.contains(it)))
+        };
+        let is_removed = old.name != new.name && old.resources != new.resources;
+        (is_removed && self.after.draft.groups.iter().any(gains))
+            .then_some("it counts as removed, and a group waits for its stop")
     }
 }
