@@ -28,8 +28,8 @@ pub(super) enum Fault {
 pub(super) enum Excuse {
     /// limits.md: a preview holds "provided that every start and stop succeeds".
     PreviewAssumesSuccess,
-    /// limits.md: a moved and changed resource whose agent has no claims may be stopped by its new
-    /// group, which takes it for a copy of its own.
+    /// limits.md: a moved and changed resource whose old or new agent has no claims may be stopped
+    /// by its new group, which takes it for a copy of its own.
     StopByNewGroup,
 }
 
@@ -111,7 +111,11 @@ impl Oracle {
     /// the agent is called.
     pub(super) fn judge_stop(&mut self, stopped: Entry, caller: &str) -> Option<Finding> {
         let group = stopped.group;
-        let has_claims = !stopped.agent(self.things).starts_with("ocf:");
+        let entries = self.configs.iter().flat_map(|config| config.entries());
+        let mut of_caller =
+            entries.filter(|it| it.thing == stopped.thing && GROUPS[it.group] == caller);
+        let is_external = |it: Entry| it.agent(self.things).starts_with("ocf:");
+        let has_claims = !is_external(stopped) && !of_caller.any(is_external);
         let worked = std::mem::take(&mut self.step.works[group]);
         Some(match self.step.previewed[group] {
             _ if self.step.is_refused => Finding::Fault(Fault::RefusalChangesSomething),
