@@ -102,6 +102,9 @@ impl Node {
     }
 
     fn crash(&self) {
+        // While its disk is slow, the server holds writes back for up to two seconds.
+        let is_flushed = || !self.info_has("aof_buffer_length") || self.info_has("buffer_length:0");
+        wait_for("the writes to the log", is_flushed);
         self.script("kill -9 $(cat ../pid)");
         wait_for("its end", || self.agent(self.name).run("status").code == 7);
     }

@@ -5,6 +5,7 @@
 //! - Only the primary's death may lose rows, and only those that the replica had not shown before.
 //!   With `sync: on`, nothing may.
 //! - A replica that is known to be disconnected is never promoted, and then no row is lost.
+//! - But the log of a Redis primary that dies may lack its last two seconds.
 //! - A connected replica does take over.
 //! - A copy that was wiped or restored from a backup costs no row that the other one has shown.
 //! - While the status is clean, both copies have the same rows.
@@ -315,15 +316,17 @@ impl Trial {
 
         let what = format!("{:?}: {step:?} with {link:?}", self.kind);
         say(format!("{what}, primary {primary}"));
+        let last_row = self.writer.acknowledged().iter().max().copied().unwrap_or(0);
         self.carry_out(step, link, primary, replica);
         let ((serving, other), expected) = (self.wait_writes(), self.expected());
         let missing = &expected - &self.kind.rows(&self.lab, serving).expect("the rows");
 
         let dies = matches!(step, Step::Crash | Step::PowerCut | Step::DamagePrimary(_));
-        let is_excused = |row| {
+        let is_excused = |row: &u64| {
+            let is_unlogged =
+                self.kind == Kind::Redis && row + writer::ROWS_IN_TWO_SECONDS > last_row;
             dies && !self.is_synchronous
-                && !is_known
-                && serving == replica
+                && (if serving == replica { !is_known } else { is_unlogged })
                 && !replicated.contains(row)
         };
         assert!(missing.iter().all(is_excused), "{what} lost {missing:?}\n{}", self.lab.logs());

@@ -11,6 +11,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_millis(25);
+/// The most rows that it writes in two seconds.
+pub(super) const ROWS_IN_TWO_SECONDS: u64 = 2000 / PAUSE.as_millis() as u64;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes until it is dropped.
