@@ -42,9 +42,7 @@ pub fn conditions(resource: &Resource, quorum: Quorum) -> Vec<Condition> {
     for (name, peer) in resource.data_peers() {
         all.extend(connection(resource, name, peer));
         for (number, volume) in &peer.volumes {
-            let is_good_here =
-                resource.volumes.get(number).is_some_and(|it| it.disk == Disk::UpToDate);
-            all.extend(replication(&resource.name, volume, is_good_here));
+            all.extend(replication(&resource.name, volume, differs(resource, *number, volume)));
         }
     }
     if resource.volumes.values().any(|volume| volume.activity_log_suspended) {
@@ -252,14 +250,27 @@ fn connection(resource: &Resource, name: &str, peer: &Peer) -> Option<Condition>
     (peer.congested == Some(true)).then(|| Effect::Note.because(text))
 }
 
-fn replication(name: &str, volume: &PeerVolume, is_good_here: bool) -> Option<Condition> {
-    use Replication::{Established, PausedSyncS, PausedSyncT, VerifyS, VerifyT};
-    let differs = is_good_here
-        && volume.disk == Disk::UpToDate
-        && volume.statistics.out_of_sync_kib > Some(0);
+/// The peers whose copy differs from this one, although DRBD calls both up to date.
+pub fn differing_peers(resource: &Resource) -> impl Iterator<Item = &str> {
+    let peers = resource.data_peers().filter(|(_, peer)| {
+        peer.volumes.iter().any(|(number, volume)| differs(resource, *number, volume))
+    });
+    peers.map(|(name, _)| name.as_str())
+}
+
+fn differs(resource: &Resource, number: u32, copy: &PeerVolume) -> bool {
+    use Replication::{Established, VerifyS, VerifyT};
+    resource.volumes.get(&number).is_some_and(|it| it.disk == Disk::UpToDate)
+        && copy.disk == Disk::UpToDate
+        && matches!(copy.replication, Established | VerifyS | VerifyT)
+        && copy.statistics.out_of_sync_kib > Some(0)
+}
+
+fn replication(name: &str, volume: &PeerVolume, differs: bool) -> Option<Condition> {
+    use Replication::{PausedSyncS, PausedSyncT, VerifyS, VerifyT};
     let resume = format!("`drbdadm resume-sync {name}`");
     Some(match volume.replication {
-        Established | VerifyS | VerifyT if differs => Effect::Risk.because(
+        _ if differs => Effect::Risk.because(
             "the copies differ: DRBD counts blocks as out of sync, as it does after an online verification, \
              and does not repair them by itself; resynchronise the standby's copy",
         ),

@@ -171,7 +171,15 @@ impl Laboratory {
             let (other, devices) = devices.iter().find(is_other).expect("a pair");
             let wiring = format!("{:?}", Vec::from_iter(devices.iter().map(|it| &it.params)));
             let marker = format!("earlier-boot {other} {:x}", digest(wiring.as_bytes()).0);
-            let drbd = format!("resource r0 {{\ndevice minor 0;\nmeta-disk internal;\n{hosts}}}\n");
+            let drbd = format!(
+                "resource r0 {{
+                 device minor 0;
+                 meta-disk internal;
+                 options {{ on-no-data-accessible suspend-io; }}
+                 disk {{ fencing resource-and-stonith; }}
+                 handlers {{ fence-peer \"/usr/lib/crm/crm-fence-peer\"; }}
+                 {hosts}}}\n"
+            );
 
             node.script(&format!(
                 "cd $OPT; mkdir -p disk/db data class/dmi/id; touch backing; ln -s data/db db

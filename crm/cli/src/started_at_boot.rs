@@ -29,6 +29,11 @@ pub(crate) fn started_at_boot(root: &Path, cluster: &Cluster) -> Vec<StartedAtBo
     found
 }
 
+pub(crate) fn is_virtual() -> bool {
+    let processors = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    processors.split_whitespace().any(|flag| flag == "hypervisor")
+}
+
 /// A warning for a virtual machine on which `drbd.service` connects a copy before the agent would.
 pub(crate) fn early_drbd(root: &Path, cluster: &Cluster) -> Option<String> {
     let is_brought_up_by_agent = |resource: &Resource| {

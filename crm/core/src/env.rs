@@ -3,7 +3,7 @@
 use crate::data::record::Armed;
 use crate::model::{Cluster, ParseConfig, Timing, WITNESS};
 use crate::types::digest::digest;
-use crate::types::id::{Digest, Incarnation, NodeId};
+use crate::types::id::{Digest, GroupId, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -23,6 +23,8 @@ pub(crate) struct Env {
     pub(crate) timing: Timing,
     /// Whether that configuration has any. Each heartbeat asks for this.
     pub(crate) has_replicated_groups: bool,
+    /// The groups that would not wait for a stale mark here, as of the last heartbeat (R33).
+    pub(crate) writes_alone: Vec<GroupId>,
 }
 
 /// Remembers its last result. One edit is checked, planned and stored, and parsing a large text for
@@ -59,6 +61,7 @@ impl Env {
             config: None,
             timing: Timing::default(),
             has_replicated_groups: false,
+            writes_alone: Vec::new(),
         }
     }
 

@@ -21,7 +21,9 @@ mod tree;
 mod write;
 
 pub use check::{Context, check};
-pub use fencing::{SAFE_POLICY, fencing_policy, waits_for_our_handler};
+pub use fencing::{
+    SAFE_POLICY, fencing_policy, missing_lines, waits_for_data, waits_for_our_handler,
+};
 pub use finding::{Finding, Harm, Place, Severity, SyntaxError};
 pub use lex::Word;
 pub use model::{Address, Configuration, Connection, Host, Resource, Setting, Settings, Volume};

@@ -193,7 +193,7 @@ fn each_unsafe_setting_is_found_on_its_own() {
         ("fencing resource-and-stonith;", "", "error there is no fencing policy"),
         ("fencing resource-and-stonith;", "fencing dont-care;", "error there is no fencing policy"),
         ("fence-peer \"", "outdated \"", "error `outdated` is not allowed in `handlers`"),
-        ("/usr/lib/crm/crm-fence-peer", "/usr/lib/drbd/crm.sh", "warning the handler `fence-peer`"),
+        ("/usr/lib/crm/crm-fence-peer", "/usr/lib/drbd/crm.sh", "error the handler `fence-peer`"),
         ("/usr/lib/crm/crm-fence-peer", "/x/crm-fence-peer.9.sh", "error the handler `fence-peer`"),
         ("on-io-error detach", "disk-flushes no", "warning without `disk-flushes`"),
         ("on-io-error detach", "no-md-flushes", "warning without `md-flushes`"),

@@ -11,6 +11,7 @@ use std::time::Duration;
 const DRBDSETUP: &str = r#"#!/bin/sh
 cd HERE; me=$(hostname)
 [ ! -e $me.no-module ] || { echo "modprobe: FATAL: Module drbd not found" >&2; exit 20; }
+[ $1 != show ] || exec cat $me.kernel
 case $me in gamma) disk="Diskless client:yes";; *) disk="UpToDate client:no";; esac
 [ ! -e $me.consistent ] || disk="Consistent client:no"
 echo "exists resource name:r0 role:$(cat $me.role) suspended:no"
@@ -22,7 +23,8 @@ for peer in alpha beta gamma; do
     of="name:r0 peer-node-id:$id conn-name:$peer"; id=$((id + 1))
     [ $peer != $me ] || continue
     echo "exists connection $of connection:$connection role:$(cat $peer.role)"
-    echo "exists peer-device $of volume:0 replication:Established peer-disk:$disk peer-client:$client"
+    echo "exists peer-device $of volume:0 replication:Established peer-disk:$disk" \
+        peer-client:$client $(cat statistics 2>/dev/null)
 done
 echo "exists -"
 case $* in *--now*) ;; *) exec sleep 300;; esac
@@ -36,7 +38,7 @@ case $1 in primary) echo Primary;; secondary) echo Secondary;; *) exit 0;; esac 
 mv $me.new $me.role
 "#;
 
-fn write(lab: &Laboratory, file: &str, text: &str) {
+pub(super) fn write(lab: &Laboratory, file: &str, text: &str) {
     let fresh = lab.directory.join("drbd/new");
     std::fs::write(&fresh, format!("{text}\n")).expect("written");
     std::fs::rename(fresh, lab.directory.join("drbd").join(file)).expect("renamed");
@@ -56,7 +58,7 @@ fn fence_peer(lab: &Laboratory, id: u8, name: &str) -> Option<i32> {
 }
 
 /// The group `db` runs on alpha.
-fn serving(nodes: &[&str]) -> Laboratory {
+pub(super) fn serving(nodes: &[&str]) -> Laboratory {
     let mut lab = Laboratory::new(Options::new(nodes, 1));
     let here = lab.directory.join("drbd");
     std::fs::create_dir(&here).expect("directory");

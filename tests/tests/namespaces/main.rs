@@ -15,6 +15,7 @@ mod channels;
 mod clones;
 mod database;
 mod database_site;
+mod drbd_losses;
 mod drbd_tiebreaker;
 mod durable_commands;
 mod faulty_agents;

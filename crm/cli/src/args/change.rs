@@ -80,7 +80,7 @@ pub(crate) enum Change {
     Migrate {
         group: String,
         node: Option<String>,
-        /// Move even if a group does not pass its checks on the target
+        /// Move even if a group does not pass its checks on the target, or would lose data
         #[arg(long, conflicts_with = "safe")]
         force: bool,
         #[command(flatten)]
@@ -91,7 +91,7 @@ pub(crate) enum Change {
     /// Move all groups off a node and keep it empty
     Standby {
         node: String,
-        /// Move even if a group does not pass its checks on the target
+        /// Move even if a group does not pass its checks on the target, or would lose data
         #[arg(long, conflicts_with = "safe")]
         force: bool,
         #[command(flatten)]

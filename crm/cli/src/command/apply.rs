@@ -74,6 +74,7 @@ fn apply(
         return Ok(());
     }
 
+    result.prechecks.refuse_losses(args.force)?;
     if let Some(objection) =
         result.prechecks.first(ObjectionKind::CannotStart).filter(|_| !args.force)
     {

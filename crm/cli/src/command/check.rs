@@ -6,6 +6,7 @@ use crate::daemon_client::Session;
 use crate::fence_timings;
 use crate::output::{Failure, Output, counted};
 use crate::render::{self, repeats, tie_wait};
+use crate::started_at_boot::{early_drbd, is_virtual};
 use crate::steps::drbd_review;
 use crate::steps::setup_facts::setup_facts;
 use crate::steps::this_machine::this_machine;
@@ -42,7 +43,7 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
     let mut drbd = checked.cluster.as_ref().map(drbd_review::warnings).unwrap_or_default();
     if let Some(cluster) = checked.cluster.as_ref().filter(|_| here.node.is_some() && is_virtual())
     {
-        drbd.extend(crate::started_at_boot::early_drbd(Path::new("/"), cluster));
+        drbd.extend(early_drbd(Path::new("/"), cluster));
     }
     // This node reports its own file to the cluster too.
     not_ready.retain(|line| !drbd.iter().any(|finding| line.ends_with(finding)));
@@ -120,11 +121,6 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
 }
 
 /// Only x86 has this flag. Elsewhere the fencing device has to show it.
-fn is_virtual() -> bool {
-    let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    processors.split_whitespace().any(|flag| flag == "hypervisor")
-}
-
 /// What the readiness checks of the running cluster have found, if the file describes that cluster.
 fn not_ready(place: &NodePaths, cluster: Option<&Cluster>, here: &Here) -> Vec<String> {
     use ProblemKind::{DataRisk, LargeDatagramsLost, NodeUnfit, NotReady, SecondCopy, SetupFault};

@@ -50,6 +50,10 @@ pub(crate) fn run(place: &NodePaths, args: Init, output: &mut Output) -> Result<
     for warning in drbd_review::warnings(&cluster) {
         say(format!("warning: {warning}"));
     }
+    // A resource that another cluster manager hands over keeps that one's handler until then.
+    if !args.maintenance {
+        drbd_review::refuse_unsafe(&cluster, None)?;
+    }
 
     let keys = place.authkeys();
     check_no_existing_cluster(place, &cluster, &node)?;

@@ -13,6 +13,8 @@ use crate::steps::group_progress::runs;
 use crate::steps::wait::{limit, not_in_maintenance, wait, why};
 use crm_api::Exit;
 use crm_core::data::command::Command;
+use crm_core::data::compat::status::mark_reason;
+use crm_core::data::stale_mark::MarkKind;
 use crm_core::data::status::{GroupStatus, Status};
 use crm_core::types::id::{GroupId, NodeId};
 use crm_drbd::state::{Connection, Disk, Role};
@@ -45,10 +47,18 @@ pub(super) fn run(
         |status| runs(status, &group, Some(&node)),
     )?;
     let names = session.config()?.map(|text| copies_of(&text, &group)).unwrap_or_default();
-    let drbd_state = match names.is_empty() {
+    let mut drbd_state = match names.is_empty() {
         true => DrbdState::new(),
         false => crm_agents::agents::drbd::drbd_state(TIME).map_err(Failure::failed)?,
     };
+    // With three copies, a connected one may be as stale as this one.
+    let marked = || found.stale_marks.keys().map(NodeId::as_str);
+    for resource in drbd_state.values_mut().filter(|it| it.data_peers().count() > 1) {
+        resource.peers.retain(|host, peer| {
+            crm_text::called(marked(), host).is_none()
+                || peer.volumes.values().any(|it| it.replication.is_target())
+        });
+    }
     let outdated = outdated(&names, &drbd_state)?;
     warn(&status, found, &node, &outdated);
     let typed = match &args.i_am_certain {
@@ -128,7 +138,10 @@ fn unusable(resource: &Resource) -> Option<String> {
 fn warn(status: &Status, group: &GroupStatus, node: &NodeId, outdated: &[&str]) {
     let known = group.stale_marks.get(node).map_or_else(
         || "the cluster has no record of missing writes".to_owned(),
-        |mark| format!("it lacks what was written since {mark}"),
+        |mark| match MarkKind::of(mark) {
+            MarkKind::InDoubt => mark_reason(mark).to_owned(),
+            _ => format!("it lacks what was written since {mark}"),
+        },
     );
     say(format!("the copy of group {} on {node}: {known}", group.id));
     for name in outdated {

@@ -102,6 +102,10 @@ pub(crate) fn preview(
         let error = Diagnostics(running.diagnostics).one_line();
         Failure::failed(format!("the configuration in force cannot be parsed: {error}"))
     })?;
+    // An earlier revision has been in force, and may be the way out of an outage.
+    if matches!(source, Source::File(_)) {
+        drbd_review::refuse_unsafe(&new, Some(&old))?;
+    }
     if new.witness_store != old.witness_store
         && let Some(store) = StoreCheck::run(place, &new)
     {

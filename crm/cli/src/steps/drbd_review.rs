@@ -1,7 +1,9 @@
 //! Finds unsafe settings in DRBD's configuration, and compares it with the cluster's.
 
 use crate::machine::networks::common_bits;
+use crate::output::Failure;
 use crate::setup_checks::drbd_host::{self, promoted_by};
+use crate::started_at_boot::{early_drbd, is_virtual};
 use crm_agents::agents::drbd::{Files, judgement, main_file, this_machine};
 use crm_collections::SortedSet;
 use crm_core::model::{AgentClass, Cluster};
@@ -21,7 +23,7 @@ const DATABASES: &[&str] = &["mysql", "oracle", "pgsql"];
 const DRBDADM: Duration = Duration::from_secs(10);
 
 /// The findings about the DRBD resources that the cluster promotes, for `crm check`, `crm apply`
-/// and `crm import`. They refuse nothing, because a volume at risk serves better than none.
+/// and `crm import`. They refuse nothing: [`refuse_unsafe`] does, for new resources only.
 pub(crate) fn warnings(cluster: &Cluster) -> Vec<String> {
     let promoted: Vec<String> = cluster.groups.iter().flat_map(names).collect();
     let file = main_file();
@@ -46,6 +48,48 @@ pub(crate) fn warnings(cluster: &Cluster) -> Vec<String> {
         .chain(missing)
         .chain(shared_networks(cluster, &configuration))
         .collect()
+}
+
+/// Refuses the DRBD resources that can lose writes with this machine's settings. Those that are in
+/// force are exempt, because a volume at risk serves better than none.
+pub(crate) fn refuse_unsafe(cluster: &Cluster, in_force: Option<&Cluster>) -> Result<(), Failure> {
+    let known = Vec::from_iter(in_force.iter().flat_map(|it| &it.groups).flat_map(names));
+    let mut new = cluster.clone();
+    for group in &mut new.groups {
+        group.resources.retain(|it| promoted_by(it).is_some_and(|name| !known.contains(name)));
+    }
+
+    if let Some(lines) = missing_lines(&new) {
+        let hint = "nothing was changed; edit the file on every node, run `drbdadm adjust all` \
+                    where DRBD is up, and try again";
+        return Err(Failure::refused(lines, hint));
+    }
+    let is_revertible = own_node(cluster).is_some() && is_virtual();
+    match early_drbd(Path::new("/"), &new).filter(|_| is_revertible) {
+        Some(reason) => Err(Failure::refused(reason, "nothing was changed")),
+        None => Ok(()),
+    }
+}
+
+/// What the cluster's DRBD resources need in this machine's files in order to lose no write.
+pub(crate) fn missing_lines(cluster: &Cluster) -> Option<String> {
+    let promoted = Vec::from_iter(cluster.groups.iter().flat_map(names));
+    let configuration = drbd_host::configuration().ok().filter(|_| !promoted.is_empty())?;
+    let era = configuration.running_era(&this_machine());
+    let used = configuration.resources.iter().filter(|it| promoted.contains(&it.name));
+    let texts = Vec::from_iter(used.filter_map(|resource| {
+        let lines = conf::missing_lines(resource, era);
+        (!lines.is_empty()).then(|| {
+            format!(
+                "{}: {} can lose acknowledged writes without crm's fencing policy; it needs these \
+                 settings, in its own sections if it has them:\n  {}",
+                resource.place,
+                resource.name,
+                lines.join("\n  ")
+            )
+        })
+    }));
+    (!texts.is_empty()).then(|| texts.join("\n"))
 }
 
 pub(crate) struct Review {

@@ -151,6 +151,9 @@ pub(crate) fn heed_prechecks(
     yes: bool,
 ) -> Result<(), Failure> {
     let is_move = matches!(command, Command::Migrate { .. } | Command::Standby { .. });
+    if is_move {
+        prechecks.refuse_losses(force)?;
+    }
     if let Some(objection) =
         prechecks.first(ObjectionKind::CannotStart).filter(|_| is_move && !force)
     {

@@ -2,7 +2,7 @@
 
 use super::reachability::{CutOff, cut_off};
 use super::stale_data::{
-    data_dropped_in_maintenance, data_moved_in_maintenance, stale_copy_at_stake,
+    data_dropped_in_maintenance, data_moved_in_maintenance, mark_left_behind, stale_copy_at_stake,
 };
 use crate::consensus::View;
 use crate::data::command::{Command, Outcome, refused};
@@ -132,6 +132,19 @@ pub(super) fn apply(
                 "bring that copy up to date first (`crm drbd status`); or keep {group}, and any \
                  group that gets its data, off {node} with `only_preferred: true` and a `prefer` \
                  without {node}"
+            ),
+        ));
+    }
+    if let Some((group, node)) = mark_left_behind(cluster, &parsed, next) {
+        return Err(refused(
+            format!(
+                "the copy of group {group} on node {node} is stale, and another group could use \
+                 it after this edit"
+            ),
+            &format!(
+                "bring that copy up to date first; if it is no longer needed, keep {group} \
+                 without its replicated resources, and run `crm clear {group} --node {node} \
+                 --resynced`"
             ),
         ));
     }

@@ -51,7 +51,9 @@ pub(super) fn promote_stale(
     let reports = local.reports(view);
     let word = |id: &NodeId| reports.get(id).and_then(|report| report.eligible.get(&group));
 
-    if now.is_none() && others.iter().all(|id| stale(id).is_some()) {
+    let mut rivals = others.clone();
+    rivals.retain(|id| !next.is_surely_stale(&group, id));
+    if now.is_none() && rivals.is_empty() {
         // R46: after a mark that only expressed doubt, this copy would wait for the other one.
         if let Some(guard) = next.guards.get_mut(&group) {
             guard.copy = GuardedCopy::Decided;
@@ -97,7 +99,7 @@ pub(super) fn promote_stale(
         Some(spec) if next.needs_full_resync(&group, &node) => {
             (MarkKind::NeedsFullResync, cluster.copy_holders(spec).collect())
         }
-        _ => (MarkKind::Behind, others.into_iter().filter(|id| stale(id).is_none()).collect()),
+        _ => (MarkKind::Behind, rivals),
     };
     for other in outdated {
         next.mark(&group, other, kind, &format!("an operator promoted the older copy on {node}"));

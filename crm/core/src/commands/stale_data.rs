@@ -29,6 +29,44 @@ pub(super) fn stale_copy_at_stake(
     })
 }
 
+/// Finds a mark that would protect nothing any more: no resource shows where its data go, and its
+/// group is removed, or another group gains something that could use them, such as a script.
+/// Returns the group and the node of the mark.
+pub(super) fn mark_left_behind<'a>(
+    before: &Cluster,
+    after: &Cluster,
+    record: &'a Record,
+) -> Option<(&'a GroupId, &'a NodeId)> {
+    record.stale_marks.iter().find_map(|(id, nodes)| {
+        let old = before.group(id).filter(|_| before.managed_by(id).is_none())?;
+        let keeps_mark = |disk: &Resource| {
+            let mut heirs = after.groups.iter().filter(|it| it.id == *id || disk.has_copies());
+            heirs.any(|group| has(group, disk))
+        };
+        let mut disks = old.resources.iter().filter(|it| it.is_mirrored()).peekable();
+        if disks.peek().is_some() && disks.all(keeps_mark) {
+            return None;
+        }
+
+        let gains_resource = |new: &Group, node: &NodeId| {
+            let earlier = before.group(&new.id).filter(|it| it.may_run_on(node));
+            let mut users = new.resources.iter().filter(|it| !it.is_like_an_address());
+            new.id != *id
+                && new.may_run_on(node)
+                && users.any(|user| earlier.is_none_or(|group| !has(group, user)))
+        };
+        let mut nodes = nodes.keys().filter(|node| after.node(node).is_some());
+        let node = nodes.find(|node| {
+            after.group(id).is_none() || after.groups.iter().any(|it| gains_resource(it, node))
+        })?;
+        Some((id, node))
+    })
+}
+
+fn has(group: &Group, resource: &Resource) -> bool {
+    group.resources.iter().any(|other| other.acts_alike(resource))
+}
+
 /// Finds replicated data that would pass to another group when a maintenance ends. Until then it
 /// would be written under a name that gets no mark. Returns the old group and the new one.
 pub(super) fn data_moved_in_maintenance<'a>(

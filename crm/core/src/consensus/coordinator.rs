@@ -86,6 +86,15 @@ impl Consensus {
         bound_history(&mut record);
         self.view(env, members).mark_older_copies(&mut record, confirmed);
         self.at_confirmation = Default::default();
+        // R33: planning would no longer see who has owned these groups.
+        if let Some(cluster) = self.view(env, members).config_of(&record) {
+            for group in cluster.replicated_groups() {
+                let has_failed = record.owner(&group.id).is_some_and(|it| excluded.contains(it));
+                if has_failed && members.writes_alone(env, &group.id) {
+                    record.doubt_copies(&cluster, group, |_| true);
+                }
+            }
+        }
         for node in excluded {
             record.voters.remove(node);
             if Rule::TieEmptiesGrants.holds() {

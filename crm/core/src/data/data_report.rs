@@ -1,7 +1,7 @@
 //! What a node reports about a group's replicated data, such as a DRBD volume.
 
 use crate::types::id::{Epoch, NodeId, ResourceId};
-use crm_collections::SortedMap;
+use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 
 /// The first protocol version with these reports.
@@ -37,6 +37,10 @@ pub struct DataReport {
     /// Changes whenever this copy may have missed a write. Set only in a group with
     /// `early_takeover`, while every volume is up to date and has safe settings (R46).
     pub generation: Option<String>,
+    /// The nodes whose copy a verification has found different from this one.
+    pub differing: SortedSet<NodeId>,
+    /// As the owner, this node would acknowledge writes without waiting for a stale mark (R33).
+    pub writes_alone: bool,
 }
 
 /// Another node could take a frozen group over, and its disk has just completed a request. Only

@@ -252,6 +252,9 @@ pub struct Heartbeat {
     /// The sender's daemon has failed to rewrite its `cluster.yaml`.
     #[serde(default)]
     pub config_outdated: bool,
+    /// The groups that would not wait for a stale mark on the sender (R33).
+    #[serde(default)]
+    pub writes_alone: Vec<GroupId>,
 }
 
 /// The coordinator's part of a heartbeat.
@@ -523,7 +526,7 @@ impl FailureKind {
 
 hash_by!(Packet: to echo message; without number seen minor_lowest minor_highest lock refused);
 hash_by!(Heartbeat: sent heard epoch stamp applied store config coordinator leading hears taken
-    serving miswired receiving_you progress witness_store;
+    serving miswired receiving_you progress witness_store writes_alone;
     without beat writes report report_seen keys duplicate config_differs counters config_outdated);
 hash_by!(Report: readiness applied refuses groups services needs armed leaving eligible failures
     copies devices_act reboot is_updating is_first_since_boot waits_for_copies;

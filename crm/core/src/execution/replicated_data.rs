@@ -35,6 +35,9 @@ pub(super) struct DataState {
     disk_answers: bool,
     awaits_peer: bool,
     generation: Option<String>,
+    /// The hosts whose copy differs.
+    differing: Vec<String>,
+    writes_alone: bool,
 }
 
 impl DataState {
@@ -61,6 +64,11 @@ impl DataState {
             self.peers.iter().filter(|(host, _)| node_of(host) == wanted).map(|it| *it.1).max()
         };
         worst_of(Some(node.as_str())).or_else(|| worst_of(None))
+    }
+
+    fn differs_from(&self, node: &NodeId, nodes: &[NodeId]) -> bool {
+        let node_of = |host: &str| crm_text::called(nodes.iter().map(NodeId::as_str), host);
+        self.differing.iter().any(|host| node_of(host).is_none_or(|it| it == node.as_str()))
     }
 }
 
@@ -128,9 +136,15 @@ impl ResourceState {
         self.data.disk_answers = result.attributes.contains_key("disk_answers");
         self.data.awaits_peer = result.attributes.contains_key("awaits_peer");
         self.data.generation = result.attributes.get("generation").map(|text| truncate_line(text));
-        let hosts = result.attributes.get("copy_hosts").into_iter();
-        self.data.hosts =
-            hosts.flat_map(|text| text.split_whitespace().map(truncate_line)).collect();
+        let hosts = |name: &str| {
+            let texts = result.attributes.get(name).into_iter();
+            texts.flat_map(|text| text.split_whitespace().map(truncate_line)).collect()
+        };
+        (self.data.hosts, self.data.differing) = (hosts("copy_hosts"), hosts("differing"));
+        // A check that fails early says nothing about the settings.
+        if let Some(answer) = result.attributes.get("writes_alone") {
+            self.data.writes_alone = answer == "yes";
+        }
         self.data.settings =
             result.attributes.get(SAME_SETTINGS).map(|text| pairs(text)).unwrap_or_default();
     }
@@ -184,6 +198,7 @@ impl GroupState {
             report.findings.extend(data.unknown_host(id, nodes));
             report.incomplete |= data.incomplete;
             report.awaits_peer |= data.awaits_peer;
+            report.writes_alone |= data.writes_alone;
             report.discard_commands.extend(data.discard_command.clone());
             report.resyncs.extend(data.resync.map(|resync| (id.clone(), resync)));
             if !data.settings.is_empty() {
@@ -206,6 +221,9 @@ impl GroupState {
                 false => PeerCopy::Unknown,
             };
         for node in candidates {
+            if reporting().any(|data| data.differs_from(&node, nodes)) {
+                report.differing.insert(node.clone());
+            }
             let worst = reporting().filter_map(|data| data.copy_on(&node, nodes)).max();
             report.peers.extend(worst.map(|copy| (node, copy.max(at_best))));
         }

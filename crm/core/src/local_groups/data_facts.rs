@@ -46,8 +46,10 @@ fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataFacts {
     let guard = record.guards.get(&group.id);
     let is_doubtful =
         guard.is_some_and(|guard| guard.copy == GuardedCopy::Doubtful && is_stale(&guard.standby));
-    let freshest =
-        !is_stale(&view.env.id) && !is_doubtful && others.peek().is_some() && others.all(is_stale);
+    let freshest = !is_stale(&view.env.id)
+        && !is_doubtful
+        && others.peek().is_some()
+        && others.all(|node| record.is_surely_stale(&group.id, node));
     let held = record
         .grants
         .get(&group.id)

@@ -4,6 +4,7 @@ mod all_reports;
 mod alternatives;
 mod data_facts;
 pub(crate) mod known_groups;
+mod move_losses;
 mod needs;
 pub(crate) mod node_checks;
 pub(crate) mod orders;

@@ -25,11 +25,27 @@ impl LocalGroups {
         if to.as_str() == WITNESS || !view.may_be_apart_from(to) {
             return Vec::new();
         }
-        let mut bytes = 0;
-        let fits = |id: &GroupId| {
-            bytes += id.as_str().len() + 1;
-            bytes <= NAMES_MAX
-        };
-        self.served_groups(view).into_iter().take_while(fits).collect()
+        fitting(self.served_groups(view).into_iter())
     }
+
+    /// The groups that write alone, for a heartbeat to that peer. A new coordinator has no reports.
+    pub(crate) fn groups_writing_alone_for(view: View<'_>, to: &NodeId) -> Vec<GroupId> {
+        fitting(view.env.writes_alone.iter().filter(|_| to.as_str() != WITNESS).cloned())
+    }
+
+    /// R33: the groups whose agents would acknowledge writes here without waiting for a stale mark.
+    pub(crate) fn groups_writing_alone(&self) -> Vec<GroupId> {
+        let groups = self.report.groups.iter();
+        let groups = groups.filter(|(_, it)| it.data.as_ref().is_some_and(|it| it.writes_alone));
+        groups.map(|(id, _)| id.clone()).collect()
+    }
+}
+
+fn fitting(groups: impl Iterator<Item = GroupId>) -> Vec<GroupId> {
+    let mut bytes = 0;
+    let fits = |id: &GroupId| {
+        bytes += id.as_str().len() + 1;
+        bytes <= NAMES_MAX
+    };
+    groups.take_while(fits).collect()
 }

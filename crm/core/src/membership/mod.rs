@@ -20,7 +20,7 @@ use crate::data::packet::{MINOR_LOWEST, Report};
 use crate::data::record::Record;
 use crate::env::Env;
 use crate::model::{NodeSpec, WITNESS};
-use crate::types::id::{NodeId, StoreId};
+use crate::types::id::{GroupId, NodeId, StoreId};
 use crate::types::time::Time;
 use crm_collections::SortedMap;
 use duplicate_nodes::OwnInstance;
@@ -86,6 +86,13 @@ impl Membership {
             refused: DroppedPackets::default(),
             accepted: false,
         }
+    }
+
+    /// R33: whether an owner of the group may write alone before the other copies are marked.
+    /// The owner's own word may have been lost with a daemon, so that of any node counts.
+    pub(crate) fn writes_alone(&self, env: &Env, group: &GroupId) -> bool {
+        let mut beats = self.peers.iter().filter_map(|(_, peer)| peer.heartbeat.as_ref());
+        env.writes_alone.contains(group) || beats.any(|beat| beat.writes_alone.contains(group))
     }
 
     pub(crate) fn peers(&self) -> &Peers {

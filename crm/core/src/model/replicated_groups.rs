@@ -3,16 +3,20 @@
 use super::{Cluster, Group, Resource};
 use crate::types::id::NodeId;
 
+impl Resource {
+    /// LINBIT's agent reports nothing about its copies, but DRBD's handlers mark them.
+    pub(crate) fn is_mirrored(&self) -> bool {
+        self.has_copies() || self.params.contains_key("drbd_resource")
+    }
+}
+
 impl Cluster {
     /// A managed database counts only if it ranks by score. PostgreSQL's own log shows what each
     /// copy has (R30).
     pub(crate) fn is_replicated(&self, group: &Group) -> bool {
-        // LINBIT's agent reports nothing about its copies, but DRBD's handlers mark them.
-        let is_mirrored =
-            |it: &Resource| it.has_copies() || it.params.contains_key("drbd_resource");
         match self.managed_by(&group.id) {
             Some(service) => service.ranks_by_score,
-            None => group.resources.iter().any(is_mirrored),
+            None => group.resources.iter().any(Resource::is_mirrored),
         }
     }
 

@@ -4,6 +4,7 @@
 use super::Node;
 use crate::data::packet::Heartbeat;
 use crate::fencing::compare_verdicts;
+use crate::local_groups::LocalGroups;
 use crate::membership::failure_detector::HeartbeatNews;
 use crate::types::id::{LinkId, NodeId};
 
@@ -14,6 +15,7 @@ impl Node {
         if !self.run(|node, out| node.base.members.begin_heartbeats(&node.base.env, store, out)) {
             return;
         }
+        self.base.env.writes_alone = self.local.groups_writing_alone();
         for name in self.base.members.peer_names() {
             self.send_heartbeat(&name);
         }
@@ -42,6 +44,7 @@ impl Node {
             report: self.local.report().number,
             taken: self.local.taken_groups(),
             serving: self.local.served_groups_for(self.base.view(), to),
+            writes_alone: LocalGroups::groups_writing_alone_for(self.base.view(), to),
             progress: self.local.progress(),
             miswired: self.fences.miswired(),
             config_differs: self.draft.differs().is_some(),

@@ -43,6 +43,8 @@ pub enum Stay {
     AwaitsCopy { owner: NodeId, group: GroupId, to: NodeId },
     #[error("it does not move to {to} yet: {objection}")]
     AwaitsPrecheck { to: NodeId, objection: Objection },
+    #[error("it does not move to {to} without `crm migrate --force`: {loss}")]
+    WouldLose { to: NodeId, loss: String },
     #[error("it stays on {owner}, which needs a reboot: no other node can run it")]
     NeedsReboot { owner: NodeId },
 }

@@ -159,6 +159,7 @@ impl Snapshot<'_> {
             move_fault: of_owner.as_ref().and_then(|report| report.move_fault.clone()),
             takeover: self.takeover_time(spec, record),
             removed: false,
+            move_losses: self.local.move_losses(self.view, id),
             in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),
             id: id.clone(),
             ending: grant.is_some_and(|grant| grant.state == GrantState::Ending),

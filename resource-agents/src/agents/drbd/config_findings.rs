@@ -1,15 +1,16 @@
 //! Checks the resource's configuration during each status check, so that every node reports an
 //! unsafe file before a takeover depends on it.
 
-use crm_drbd::conf::{self, Configuration, Finding, Harm, SAFE_POLICY, Severity, fencing_policy};
+use crm_drbd::conf::{self, Configuration, Era, Finding, Harm, Severity};
 use crm_drbd::health::{Condition, Effect};
 
 use super::config_files;
 use super::tools::{ToolError, Tools};
 use crate::confinement::selinux::HandlerFault;
 
-/// Returns the resource's configuration, if this node has any, and the faults found in it.
-pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<Condition>) {
+/// Returns the resource's configuration, if this node has any, with the version of DRBD that runs
+/// it, and the faults found in it.
+pub(super) fn check(tools: &Tools, name: &str) -> (Option<(conf::Resource, Era)>, Vec<Condition>) {
     let whole = match read(tools, name) {
         Ok(whole) => whole,
         Err(condition) => return (None, vec![condition]),
@@ -20,7 +21,8 @@ pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<C
         return (None, vec![Effect::Risk.because(text)]);
     };
 
-    let mut findings = conf::check(&whole, &config_files::this_machine());
+    let machine = config_files::this_machine();
+    let mut findings = conf::check(&whole, &machine);
     findings
         .retain(|it| (it.resource == name || it.resource.is_empty()) && !whole.faults.contains(it));
     let (minor, mut serious): (Vec<_>, Vec<_>) =
@@ -44,7 +46,10 @@ pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<C
             count - 1
         )),
     });
-    (Some(resource.clone()), serious.into_iter().chain(note).collect())
+    (
+        Some((resource.clone(), whole.running_era(&machine))),
+        serious.into_iter().chain(note).collect(),
+    )
 }
 
 /// drbdadm has the last word if we do not understand the files, or do not find the resource in them.
@@ -72,66 +77,4 @@ fn condition(finding: &Finding) -> Condition {
         (Harm::Other, Severity::Warning) => Effect::Note,
     };
     effect.because(format!("{}: {}; {}", finding.place, finding.what, finding.hint))
-}
-
-/// The safe settings of the file, which protect nothing until the kernel has them too.
-pub(super) fn safe_settings(resource: &conf::Resource) -> SafeSettings {
-    let mut connections = resource.between_copies();
-    SafeSettings {
-        fencing: connections
-            .all(|it| fencing_policy(resource, it).is_some_and(|it| it.value == SAFE_POLICY)),
-        protocol: resource
-            .between_nodes()
-            .filter_map(|it| it.find("net", "protocol"))
-            .all(|it| it.value.eq_ignore_ascii_case("C")),
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(super) struct SafeSettings {
-    fencing: bool,
-    protocol: bool,
-}
-
-impl SafeSettings {
-    /// `shown` is the output of `drbdsetup show`, which leaves out the defaults.
-    pub(super) fn not_in_force(self, name: &str, shown: &str) -> Option<Condition> {
-        let words: Vec<&str> =
-            shown.split_whitespace().map(|word| word.trim_end_matches(';')).collect();
-        let has = |option: &str, value: &str| words.windows(2).any(|it| it == [option, value]);
-        let option = if self.fencing && !has("fencing", SAFE_POLICY) {
-            "fencing"
-        } else if self.protocol && (has("protocol", "A") || has("protocol", "B")) {
-            "protocol"
-        } else {
-            return None;
-        };
-        Some(Effect::Risk.because(format!(
-            "the running DRBD does not use the `{option}` of its file, so a takeover can lose \
-             acknowledged writes; run `drbdadm adjust {name}`"
-        )))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_safe_setting_counts_only_when_the_kernel_has_it() {
-        let safe = SafeSettings { fencing: true, protocol: true };
-        let policy = "disk {\n fencing \tresource-and-stonith;\n}";
-        assert_eq!(safe.not_in_force("r0", policy), None);
-        for (shown, option) in
-            [("net {\n}", "`fencing`"), (&format!("protocol\tA; {policy}"), "`protocol`")]
-        {
-            assert!(safe.not_in_force("r0", shown).is_some_and(|it| it.text.contains(option)));
-        }
-        let unsafe_file = SafeSettings { fencing: false, protocol: false };
-        assert_eq!(
-            unsafe_file.not_in_force("r0", "protocol A;"),
-            None,
-            "the file's check reports it"
-        );
-    }
 }

@@ -13,11 +13,11 @@ use crm_drbd::{Eligibility, RecordWord, Resource};
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
-use super::config_findings::SafeSettings;
 use super::disk_probe::DiskProbe;
 use super::hung_disk::HungDisks;
 use super::lost_address::Listening;
 use super::resync_end::ResyncEnd;
+use super::safe_settings::InForce;
 use super::stalls::{HANGS_AFTER, Stalls};
 use crate::contract::Call;
 use crate::shared::state_files;
@@ -26,8 +26,6 @@ use crate::shared::state_files;
 /// without the peer. An owner that is about to lose its whole network or power often loses the
 /// replication link first.
 const LOST_PEER_GRACE: Duration = Duration::from_secs(2);
-/// How often the file's settings are compared with the kernel's, while they agree.
-const COMPARE_EVERY: Duration = Duration::from_secs(30);
 /// Longer than DRBD needs to notice a dead connection, with the timeouts of `crm drbd config`.
 const CONNECTION_HOLDS_AFTER: Duration = Duration::from_secs(4);
 const FILE: &str = "history";
@@ -53,7 +51,7 @@ pub(super) struct History {
     met_primary: Option<Duration>,
     /// The volumes that have had readable data.
     used_volumes: SortedSet<u32>,
-    in_force: Option<(SafeSettings, Duration)>,
+    pub(super) settings: InForce,
     pub(super) detach: HungDisks,
     pub(super) disk_probe: DiskProbe,
     pub(super) listening: Listening,
@@ -201,14 +199,6 @@ impl History {
             finish: finish.filter(|_| !is_paused),
             ..estimate
         })
-    }
-
-    pub(super) fn was_recently_in_force(&self, settings: SafeSettings) -> bool {
-        self.in_force.is_some_and(|(known, at)| known == settings && self.now < at + COMPARE_EVERY)
-    }
-
-    pub(super) fn note_in_force(&mut self, settings: SafeSettings) {
-        self.in_force = Some((settings, self.now));
     }
 }
 

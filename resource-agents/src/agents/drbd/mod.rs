@@ -20,6 +20,7 @@ mod lvm;
 mod peers;
 mod resync_end;
 mod rollback;
+mod safe_settings;
 mod shutdown;
 mod stalls;
 mod start;

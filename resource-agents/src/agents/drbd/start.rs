@@ -110,7 +110,7 @@ fn mark_outdated_peer(call: &Call, tools: &Tools, resource: &Resource) -> Outcom
 
     // The status reports a file without crm's handler. An early takeover presupposes it.
     let has_handler = match config_findings::check(tools, name) {
-        (Some(file), _) => conf::waits_for_our_handler(&file),
+        (Some((file, era)), _) => conf::waits_for_our_handler(&file, era),
         (None, _) => call.context.early_takeover != EarlyTakeover::Off,
     };
     if !has_handler {

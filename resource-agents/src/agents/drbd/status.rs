@@ -4,7 +4,7 @@
 use super::lvm;
 use std::time::Duration;
 
-use crm_drbd::health::{Condition, Effect, conditions};
+use crm_drbd::health::{Condition, Effect, conditions, differing_peers};
 use crm_drbd::peer_copies::PeerCopy;
 use crm_drbd::quorum::Quorum;
 use crm_drbd::state::{Connection, Resync, Role};
@@ -12,6 +12,7 @@ use crm_drbd::{Eligibility, RecordWord, Resource, conf};
 
 use super::disk_probe::DiskAnswer;
 use super::history::{History, since_boot};
+use super::safe_settings::SafeSettings;
 use super::stalls::HANGS_AFTER;
 use super::tools::Tools;
 use super::{
@@ -90,6 +91,8 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     await_peer::reconnect_if_due(call, tools, name, &resource);
     early_takeover::abandon_empty_generation(call, tools, &resource);
     let (config, of_config) = config_findings::check(tools, name);
+    let settings = config.as_ref().map(|(file, era)| SafeSettings::of(file, *era, tools));
+    let config = config.map(|(file, _)| file);
     let requests_hang = history.disk_hangs(&resource);
     let disk = history.disk_probe.check(call, &resource, config.as_ref(), requests_hang);
     if disk == DiskAnswer::Works {
@@ -113,8 +116,16 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
         channel.attribute("incomplete", "yes");
     }
     let resync = history.resync(&resource).inspect(|resync| report_resync(call, resync));
-    let mut all =
-        running_conditions(call, tools, &resource, config.as_ref(), history, requests_hang);
+    let mut all = running_conditions(call, &resource, config.as_ref(), history, requests_hang);
+    if let Some(settings) = settings {
+        // The kernel shows all settings only with a disk and a connection. And a check that has a
+        // fault to report must not wait for another program.
+        if all.iter().all(|it| it.effect > Effect::Degraded) {
+            all.extend(history.settings.compare(tools, name, settings));
+        }
+        let writes_alone = history.settings.writes_alone(settings);
+        channel.attribute("writes_alone", if writes_alone { "yes" } else { "no" });
+    }
     recheck(
         call,
         [
@@ -188,7 +199,6 @@ fn silent_disk(name: &str) -> String {
 /// The conditions of DRBD as it runs, worst first.
 fn running_conditions(
     call: &Call,
-    tools: &Tools,
     resource: &Resource,
     config: Option<&conf::Resource>,
     history: &mut History,
@@ -208,20 +218,6 @@ fn running_conditions(
             ))),
         }
         call.channel.attribute("frozen_ms", lasted.as_millis());
-    }
-
-    // The kernel shows all settings only with a disk and a connection. And a check that has a fault
-    // to report must not wait for another program.
-    let is_whole = all.iter().all(|it| it.effect > Effect::Degraded);
-    if let Some(settings) = config.map(config_findings::safe_settings)
-        && is_whole
-        && !history.was_recently_in_force(settings)
-        && let Ok(shown) = tools.show(name)
-    {
-        match settings.not_in_force(name, &shown) {
-            Some(condition) => all.push(condition),
-            None => history.note_in_force(settings),
-        }
     }
     all.sort_by_key(|condition| condition.effect);
     all
@@ -260,6 +256,10 @@ fn report_state(call: &Call, resource: &Resource) {
         tiebreakers.map(|(name, peer)| format!("{name}:{}", peer.connection)).collect();
     if !tiebreakers.is_empty() {
         channel.attribute("tiebreaker", joined(tiebreakers));
+    }
+    let differing = Vec::from_iter(differing_peers(resource));
+    if !differing.is_empty() {
+        channel.attribute("differing", differing.join(" "));
     }
     if let Some(kib) = resource.out_of_sync_kib() {
         channel.attribute("out_of_sync_kib", kib);

@@ -182,6 +182,11 @@ impl Tools {
         self.setup(&["show", name])
     }
 
+    /// Sets `on-no-data-accessible suspend-io` in DRBD 8.4, until the next `drbdadm adjust`.
+    pub(super) fn suspend_without_data(&self, name: &str) -> Result<(), ToolError> {
+        self.setup(&["resource-options", name, "--on-no-data-accessible=suspend-io"]).map(|_| ())
+    }
+
     /// Checks that the tools are installed and that DRBD's configuration defines the resource.
     pub(super) fn validate(&self, name: &str) -> Outcome {
         find("drbdsetup")?;

@@ -40,8 +40,11 @@ pub(crate) fn run(import: &Import, output: &mut Output) -> Result<Exit, Failure>
     missed.report(&mut imported);
     output.text(&imported.yaml)?;
     imported.findings.iter().for_each(say);
-    for warning in read_cluster(&imported.yaml).iter().flat_map(drbd_review::warnings) {
-        say(format!("warning: {warning}"));
+    if let Some(cluster) = read_cluster(&imported.yaml) {
+        let lines = drbd_review::missing_lines(&cluster);
+        for warning in drbd_review::warnings(&cluster).into_iter().chain(lines) {
+            say(format!("warning: {warning}"));
+        }
     }
     for file in &imported.files {
         say(format!("wrote {}", write(file, &import.files_to)?.display()));

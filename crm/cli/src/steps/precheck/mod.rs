@@ -5,6 +5,7 @@ mod ask;
 
 use crate::args::NodePaths;
 use crate::group_state::find_group;
+use crate::output::Failure;
 use ask::{NodeCheck, Unchecked, ask_all};
 use crm_agents::metadata::ClaimKind;
 use crm_api::formatting;
@@ -42,6 +43,8 @@ pub(crate) enum ObjectionKind {
     WouldFail,
     /// The edit was made to an earlier configuration, and would undo what was applied since.
     OutdatedFile,
+    /// A move would lose data, or change what clients see.
+    WouldLose,
 }
 
 type Questions = SortedMap<NodeId, Precheck>;
@@ -67,6 +70,7 @@ impl Prechecks {
                 text,
             });
         }
+        objections.extend(losses(status, preview));
         Prechecks { checks, objections }
     }
 
@@ -106,11 +110,19 @@ impl Prechecks {
         for of_group in checks.chunk_by_mut(|a, b| a.group == b.group) {
             objections.extend(judge_group(status, preview, new, of_group));
         }
+        objections.extend(losses(status, preview));
         Prechecks { checks, objections }
     }
 
     pub(crate) fn first(&self, kind: ObjectionKind) -> Option<&Objection> {
         self.objections.iter().find(|it| it.kind == kind)
+    }
+
+    /// Ends a command that would lose something, unless the operator insists.
+    pub(crate) fn refuse_losses(&self, force: bool) -> Result<(), Failure> {
+        let hint = "nothing was changed; repair that, or pass `--force` to move it anyway";
+        let loss = self.first(ObjectionKind::WouldLose).filter(|_| !force);
+        loss.map_or(Ok(()), |loss| Err(Failure::refused(loss.text.clone(), hint)))
     }
 
     /// The answers, with one line for the nodes that say the same about a group.
@@ -123,6 +135,15 @@ impl Prechecks {
         });
         lines.collect()
     }
+}
+
+fn losses(status: &Status, preview: &Preview) -> impl Iterator<Item = Objection> {
+    preview.groups.iter().filter(|it| it.effect == Impact::Moves).filter_map(|change| {
+        let (group, to) = (&change.group, change.to.as_ref()?);
+        let present = find_group(status, change.former_name.as_ref().unwrap_or(group))?;
+        let text = format!("{group} should not move to {to}: {}", present.move_losses.get(to)?);
+        Some(Objection { kind: ObjectionKind::WouldLose, group: Some(group.clone()), text })
+    })
 }
 
 fn about_moves(preview: &Preview) -> Questions {

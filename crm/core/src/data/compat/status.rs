@@ -85,11 +85,13 @@ pub(crate) fn mark_text(reason: &str, stamp: Stamp) -> String {
 
 /// Begins the text of a mark that only a full resync removes. This is a stored format.
 pub(crate) const FULL_RESYNC_CODE: &str = "[full-resync] ";
+/// The same for a mark that does not say which copy is the newer one.
+pub(crate) const DOUBT_CODE: &str = "[in-doubt] ";
 
 /// The reason of a stored stale mark.
 #[must_use]
 pub fn mark_reason(mark: &str) -> &str {
-    let mark = mark.trim_start_matches(FULL_RESYNC_CODE);
+    let mark = mark.trim_start_matches(FULL_RESYNC_CODE).trim_start_matches(DOUBT_CODE);
     mark.rsplit_once(" (record ").map_or(mark, |(reason, _)| reason)
 }
 

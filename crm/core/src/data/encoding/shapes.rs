@@ -186,6 +186,9 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("DataReport", "", 8, 7),
     ("ReadinessFault", "", 9, 7),
     ("Message", "Forward", 2, 7),
+    ("DataReport", "", 11, 9),
+    ("GroupStatus", "", 35, 9),
+    ("Heartbeat", "", 25, 9),
     #[cfg(test)]
     ("Grown", "", 2, 4),
     #[cfg(test)]

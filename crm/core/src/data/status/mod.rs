@@ -420,6 +420,9 @@ pub struct GroupStatus {
     /// It is no longer configured, but a maintenance or a failed stop has left it on its owner.
     #[serde(default)]
     pub removed: bool,
+    /// What a planned move to each of these nodes would lose.
+    #[serde(default)]
+    pub move_losses: SortedMap<NodeId, String>,
 }
 
 /// A change of a group's placement.

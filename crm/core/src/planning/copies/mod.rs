@@ -3,6 +3,7 @@
 //! This folder writes `stale_marks`, `guards`, `second_copies` and `complete_copies` in the record.
 
 mod complete_copies;
+mod doubtful_copies;
 mod early_takeover;
 mod guards;
 mod hung_disks;
@@ -14,6 +15,7 @@ mod stale_copies;
 mod successors;
 
 pub(crate) use complete_copies::{forget_written_copies, update_complete_copies};
+pub(crate) use doubtful_copies::mark_doubtful_copies;
 pub(crate) use early_takeover::{due_takeovers, early_successor, valid_guard};
 pub(crate) use guards::{guard_new_owners, note_displaced_owners, note_stopped_owner};
 pub(crate) use hung_disks::nodes_to_reboot;

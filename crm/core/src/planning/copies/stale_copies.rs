@@ -34,8 +34,7 @@ impl Copies {
             };
             for asked in scene.cluster.nodes.iter().map(|node| &node.id).filter(may_confirm) {
                 let Some(data) = scene.data_of(asked, group) else { continue };
-                let behind =
-                    marks.iter().filter(|(_, mark)| MarkKind::of(mark) == MarkKind::Behind);
+                let behind = marks.iter().filter(|(node, _)| !next.needs_full_resync(group, node));
                 for (node, mark) in behind.filter(|(node, _)| data.is_current(node)) {
                     let purpose = Purpose::Unmark { node: node.clone(), mark: mark.clone() };
                     let question = Question { asked: asked.clone(), group: group.clone(), purpose };
@@ -97,7 +96,7 @@ pub(super) fn mark_stale_copies(scene: Scene<'_>, next: &mut Record, out: &mut O
     for (group, grant) in &next.grants {
         let Some(data) = scene.data_of(&grant.owner, group) else { continue };
         for (node, _) in data.peers.iter().filter(|(_, copy)| **copy == PeerCopy::Behind) {
-            if !next.is_stale(group, node)
+            if !next.is_surely_stale(group, node)
                 && !next.is_stale(group, &grant.owner)
                 && scene.local.has_another_copy(scene.view, group, &grant.owner, node)
             {

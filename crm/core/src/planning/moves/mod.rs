@@ -15,9 +15,7 @@ mod stop_proof;
 
 pub(crate) use grants::{Nodes, reconcile_taken};
 pub(crate) use move_checks::check_own_moves;
-#[cfg(test)]
-pub(crate) use stop_proof::owner_is_proved_off;
-pub(crate) use stop_proof::{MayRun, may_run};
+pub(crate) use stop_proof::{MayRun, may_run, owner_is_proved_off};
 
 use crate::data::record::Record;
 use crate::data::status::Decision;

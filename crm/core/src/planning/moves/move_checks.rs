@@ -1,5 +1,6 @@
 //! Keeps a working group on its owner until its move has been checked. Before a failback, both
-//! nodes make a precheck (R36). For an operator's moves, `crm` asks for it.
+//! nodes make a precheck (R36). For an operator's moves, `crm` asks for it. The same goes for
+//! what a move would lose, which holds back every move that the cluster does not need (R33).
 
 use crate::data::record::Record;
 use crate::placement::{Hold, Holds, Placement, Stay, StepCause};
@@ -19,9 +20,14 @@ pub(crate) fn check_own_moves(
     let (mut questions, mut holds) = (Vec::new(), Vec::new());
     let rebooted = node_emptied_for_reboot(next);
     for (id, choice) in placement.groups() {
-        let fails_back = choice.step == Some(StepCause::Failback);
         let is_rebooted = rebooted.is_some() && next.owner(id) == rebooted;
-        if !fails_back && !is_rebooted {
+        let needs_precheck = is_rebooted || choice.step == Some(StepCause::Failback);
+        let is_optional = match choice.step {
+            Some(StepCause::Rescue | StepCause::Migration(_)) => false,
+            Some(_) => true,
+            None => is_rebooted,
+        };
+        if !needs_precheck && !is_optional {
             continue;
         }
         let Some(owner) = serving_node(scene, next, id) else { continue };
@@ -30,7 +36,10 @@ pub(crate) fn check_own_moves(
             let is_follower = |tied: &GroupId| {
                 scene.cluster.group(tied).is_some_and(|group| group.follow.is_some())
             };
-            if choice.node.is_none() && !scene.cluster.tied_to(id).into_iter().any(is_follower) {
+            if needs_precheck
+                && choice.node.is_none()
+                && !scene.cluster.tied_to(id).into_iter().any(is_follower)
+            {
                 holds.push((id.clone(), Hold::NoTarget));
             }
             continue;
@@ -46,7 +55,11 @@ pub(crate) fn check_own_moves(
             continue;
         }
         for group in moving.into_iter().filter(|tied| next.owner(tied) == Some(owner)) {
-            for asked in [owner, to] {
+            if is_optional && let Some(loss) = scene.local.move_loss(scene.view, group, to) {
+                holds.push((id.clone(), Hold::Move(Stay::WouldLose { to: to.clone(), loss })));
+                continue;
+            }
+            for asked in [owner, to].into_iter().filter(|_| needs_precheck) {
                 let purpose = Purpose::Move { to: to.clone() };
                 let question = Question { asked: asked.clone(), group: group.clone(), purpose };
                 if let Some(objection) = prechecks.objection(scene, &question) {

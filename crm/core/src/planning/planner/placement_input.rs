@@ -7,13 +7,15 @@ use crate::data::record::{GrantState, Record};
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{FaultDuration, NeedsSituation, NodeSituation, Objection, is_exclusive};
-use crate::planning::copies::{due_takeovers, nodes_to_reboot, update_complete_copies};
+use crate::planning::copies::{
+    due_takeovers, mark_doubtful_copies, nodes_to_reboot, update_complete_copies,
+};
 use crate::planning::databases::elect_primaries;
 use crate::planning::edits::held_up;
 use crate::planning::effect::Effect;
 use crate::planning::instructions::Instructions;
 use crate::planning::last_placement::Inputs;
-use crate::planning::moves::{MayRun, may_run};
+use crate::planning::moves::{MayRun, may_run, owner_is_proved_off};
 use crate::planning::node_situations::{paused_nodes, situations};
 use crate::planning::requests::Question;
 use crate::planning::scene::Scene;
@@ -48,6 +50,7 @@ impl Planner {
         to_reboot.extend(updating_nodes(scene));
 
         // A guard depends on the stale marks, and a complete copy on both.
+        mark_doubtful_copies(scene, next, owner_is_proved_off, out);
         let mut questions = self.copies.unmark_current_copies(scene, next, out);
         questions.extend(self.copies.update_guards(scene, next));
         update_complete_copies(scene, next, &nodes, out);

@@ -222,6 +222,7 @@ fn idle(view: View<'_>) -> LocalGroups {
 fn heartbeat(sent: Time) -> Heartbeat {
     Heartbeat {
         counters: None,
+        writes_alone: Vec::new(),
         beat: 1,
         sent,
         heard: None,

@@ -270,3 +270,118 @@ fn r33_a_removed_disk_gets_marks_while_its_edit_waits() {
         assert_eq!(is_stale(&lab, "b"), is_marked, "{report}");
     }
 }
+
+#[test]
+fn r33_an_edit_waits_if_another_group_could_use_a_stale_copy() {
+    let script = "db@a:only:of=server other@a,b:of=script";
+    for (edits, is_behind, is_refused) in [
+        (&["other@a,b:of=script"][..], true, true),
+        (&[script], true, true),
+        (&["db@a:only:of=server", script], true, true),
+        (&["db@a:only:of=server other@a:only:of=script"], true, false),
+        (&["db@a:only:of=copy,server other@a,b:of=script"], true, false),
+        (&[script], false, false),
+    ] {
+        let mut lab = pair("a", "b");
+        set(&mut lab, "a", "peers", if is_behind { "peer=behind" } else { "peer=current" });
+        notice(&mut lab, "a");
+        for (number, groups) in (1..).zip(["db@a:only:of=copy,server"].iter().chain(edits)) {
+            apply(&mut lab, "a", number, &format!("device a b | {groups}"));
+            lab.run(Span::secs(5));
+        }
+        let refusals = lab.replies.iter().filter(|it| matches!(it.2, Outcome::Refused { .. }));
+        assert_eq!(refusals.count(), usize::from(is_refused), "{edits:?}: {:?}", lab.replies);
+    }
+}
+
+#[test]
+fn r33_a_failback_waits_while_the_copies_differ_but_an_order_or_a_failure_does_not() {
+    for end in ["repair", "order", "failure"] {
+        let mut lab = pair("a", "b");
+        set(&mut lab, "a", "differing", "peer");
+        notice(&mut lab, "a");
+        apply(&mut lab, "a", 2, "device a b | db@b,a:auto:of=copy,server web@b,a:with=db");
+        lab.run(Span::secs(60));
+        assert!(lab.done.is_empty(), "{:?}", lab.done);
+        let coordinator = lab.coordinators().pop_first().expect("a coordinator");
+        let status = lab.status(&coordinator).groups.remove(0);
+        assert!(status.reason.contains("--force"), "{}", status.reason);
+        assert!(status.move_losses.contains_key(&"b".into()));
+
+        match end {
+            "repair" => set(&mut lab, "a", "differing", ""),
+            "order" => migrate(&mut lab, "b"),
+            _ => lab.crash(&"a".into()),
+        }
+        until(&mut lab, |lab| lab.holders("server") == ["b"]);
+    }
+}
+
+/// Only the owner reports that it does not wait for a stale mark.
+fn pair_without_handler(owner: &str, standby: &str) -> Lab {
+    let mut lab = pair(owner, standby);
+    set(&mut lab, owner, "writes_alone", "yes");
+    notice(&mut lab, owner);
+    lab.run(Span::secs(2));
+    lab
+}
+
+#[test]
+fn r33_an_owner_that_writes_alone_hands_over_and_may_be_made_safe() {
+    for (owner, standby) in ORDERS {
+        for step in ["migrate", "shutdown", "repair"] {
+            let mut lab = pair_without_handler(owner, standby);
+            match step {
+                "migrate" => migrate(&mut lab, standby),
+                "shutdown" => lab.handle(&owner.into(), Input::Shutdown { how: Shutdown::Leave }),
+                _ => {
+                    set(&mut lab, owner, "writes_alone", "no");
+                    notice(&mut lab, owner);
+                    lab.run(Span::secs(2));
+                    lab.crash(&owner.into());
+                }
+            }
+            until(&mut lab, |lab| lab.holders("server") == [standby]);
+        }
+    }
+}
+
+#[test]
+fn r33_after_the_failure_of_an_owner_that_writes_alone_the_group_waits() {
+    for ((owner, standby), returns) in ORDERS.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        let mut lab = pair_without_handler(owner, standby);
+        lab.crash(&owner.into());
+        lab.run(Span::secs(60));
+        assert!(lab.done.is_empty() && is_stale(&lab, standby), "{:?}", lab.done);
+
+        if returns {
+            set(&mut lab, owner, "peers", "peer=unknown");
+            lab.boot(&owner.into());
+            until(&mut lab, |lab| lab.holders("server") == [owner]);
+            assert!(!lab.told[&owner.into()].freshest, "its disk may have failed before");
+            set(&mut lab, owner, "peers", "peer=current");
+            until(&mut lab, |lab| !is_stale(lab, standby));
+        } else {
+            let mark = lab.status(standby).groups[0].stale_marks.get(&standby.into()).cloned();
+            let (group, node) = ("db".into(), standby.into());
+            ask(&mut lab, standby, 1, Command::PromoteStale { group, node, mark });
+            until(&mut lab, |lab| lab.holders("server") == [standby]);
+            assert!(is_stale(&lab, owner));
+        }
+    }
+}
+
+#[test]
+fn r33_an_owner_that_writes_alone_is_awaited_if_it_boots_before_it_is_fenced() {
+    let mut lab = pair_without_handler("a", "b");
+    set(&mut lab, "b", "awaits_peer", "yes");
+    lab.data_on_standbys = true;
+    notice(&mut lab, "b");
+    set(&mut lab, "a", "peers", "peer=unknown");
+    lab.without_copy.insert("a".into());
+    lab.refuses.insert("a".into());
+    lab.crash(&"a".into());
+    lab.boot(&"a".into());
+    lab.run(Span::secs(60));
+    assert!(lab.holders("server") != ["b"] && is_stale(&lab, "b"), "{:#?}", lab.log);
+}

@@ -87,7 +87,8 @@ impl Lab {
             };
             result.attributes.insert("eligible".into(), word.into());
             let attributes = self.data_attributes.get(&name).filter(|_| {
-                runs || op.action == Action::Start
+                runs || self.data_on_standbys
+                    || op.action == Action::Start
                     || op.word.history == DataHistory::RolledBack
                     || op.word.early_takeover != EarlyTakeover::Off
             });

@@ -134,6 +134,8 @@ pub(crate) struct Lab {
     /// Further attributes that the agent of a replicated resource reports on each node while it
     /// runs there.
     pub(crate) data_attributes: SortedMap<NodeId, SortedMap<String, String>>,
+    /// The agent reports those attributes while it is stopped too.
+    pub(crate) data_on_standbys: bool,
     /// Nodes on which the disk below a stopped copy completes requests.
     pub(crate) working_disks: SortedSet<NodeId>,
     /// Nodes on which no agent call ends any more.
@@ -219,6 +221,7 @@ impl Lab {
             asks_first: false,
             old_versions: SortedSet::new(),
             former: SortedSet::new(),
+            data_on_standbys: false,
             working_disks: SortedSet::new(),
             hanging_calls: SortedSet::new(),
             told: SortedMap::new(),
