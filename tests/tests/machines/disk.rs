@@ -7,7 +7,7 @@ use crm_tests::machines::{Laboratory, Specification};
 
 use crate::line_writer::WRITER;
 use crate::minimal_nodes::{FENCED, LONG, Light, Parts, WRITTEN};
-use crate::resource_files::guests_have_drbd_9;
+use crate::resource_files::{guests_have_drbd_9, promote};
 
 /// I8: it serves through its peer, says so, goes where the good copy is by policy, and does not come back
 /// before it has one.
@@ -109,19 +109,22 @@ fn lose_disk_and_peer(light: &mut Light) -> u64 {
 }
 
 /// By its default, DRBD answers every read with an error when the Primary without a disk loses its peer as well. The machine is not
-/// halted for it: the group has failed, and goes where the good copy is.
+/// halted for it: the group has failed. With that setting, only the operator gives it to the good
+/// copy.
 #[test]
 #[ignore = "long: one to three minutes; tests/run machines-long"]
 fn i8_a_primary_that_loses_its_disk_and_then_its_peer_gives_the_group_to_the_good_copy() {
     let mut light = pair();
-    let default = "drbdsetup resource-options r0 --on-no-data-accessible=io-error";
+    let default = "sed -i s/suspend-io/io-error/ /etc/drbd.d/r0.res && drbdadm adjust r0";
     light.node("alpha").ok(default).unwrap();
+    light.node("alpha").until("crm status | grep on-no-data-accessible", LONG).unwrap();
     let acknowledged = lose_disk_and_peer(&mut light);
 
     let cut = Instant::now();
     let told = "crm events | grep resource-failed | grep 'no good copy of it can be reached'";
     let told = light.node("alpha").until(told, LONG).unwrap();
     println!("{:.1} s: {}", cut.elapsed().as_secs_f32(), told.trim());
+    light.node("beta").until(&promote("beta", "web"), LONG).unwrap();
     light.wait_served_by("beta");
     println!("served by the good copy after {:.1} s", cut.elapsed().as_secs_f32());
     light.assert_kept(acknowledged);

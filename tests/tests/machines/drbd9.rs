@@ -10,6 +10,7 @@ use crm_tests::machines::records::RecordClient;
 use self::trio::Trio;
 use crate::minimal_nodes::LONG;
 use crate::recorded_pair::RECORDS;
+use crate::resource_files::promote;
 
 /// Long enough for a takeover on a busy host, and too short for one that waits for a stop to time out.
 const TAKEOVER: Duration = Duration::from_secs(45);
@@ -87,8 +88,10 @@ fn lose_quorum(trio: &mut Trio) {
     trio.isolate("alpha");
 }
 
+/// Without a fencing policy, the takeover needs the operator.
 fn assert_takeover(trio: &mut Trio, client: &RecordClient, within: Duration) {
     let fault = Instant::now();
+    trio.machines[1].until(&promote("beta", "web"), within).unwrap();
     let outage = client.wait_for(within, |ack| ack.node == "beta").unwrap().received - fault;
     println!("beta acknowledged its first record after {outage:.1?}");
 

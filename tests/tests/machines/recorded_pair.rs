@@ -10,7 +10,7 @@ use crm_tests::machines::{Laboratory, Machine, Result, Specification};
 use serde_json::Value;
 
 use crate::minimal_nodes::{self, ALL_GOOD, FENCED, LONG, SERVICE};
-use crate::resource_files::ResourceFile;
+use crate::resource_files::{ResourceFile, apply_with_unsafe_file};
 
 pub(crate) const NAMES: [&str; 2] = ["alpha", "beta"];
 pub(crate) const BACKING: &str = "/dev/mapper/data";
@@ -29,6 +29,7 @@ const REMOVE_HANDLER_TIMEOUT: &str =
 pub(crate) struct RecordedPair {
     pub(crate) nodes: [Machine; 2],
     pub(crate) client: RecordClient,
+    file: ResourceFile,
     // Ends last.
     pub(crate) lab: Laboratory,
 }
@@ -46,7 +47,7 @@ impl RecordedPair {
         let interval = Duration::from_millis(200);
         let client = RecordClient::start(&lab, SERVICE.parse().unwrap(), interval).unwrap();
 
-        let mut pair = Self { nodes, client, lab };
+        let mut pair = Self { nodes, client, file, lab };
         for node in &mut pair.nodes {
             node.ok(EARLY_BOOT).unwrap();
             node.ok(&create_backing(GOOD_DISK)).unwrap();
@@ -96,7 +97,12 @@ impl RecordedPair {
 "
         );
         self.nodes[0].write_file("/root/cluster.yaml", &with_group).unwrap();
-        self.nodes[0].ok("crm apply --yes /root/cluster.yaml").unwrap();
+        match self.file {
+            ResourceFile::Ours => {
+                self.nodes[0].ok("crm apply --yes /root/cluster.yaml").unwrap();
+            }
+            _ => apply_with_unsafe_file(&mut self.nodes[0]),
+        }
         self.on_both("sync");
         self.wait_write();
     }

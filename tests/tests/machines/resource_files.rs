@@ -1,5 +1,6 @@
 //! DRBD resource files that users bring, for the version of DRBD that the guests have.
 
+use crm_tests::machines::Machine;
 use crm_tests::machines::images::drbd_modules;
 
 use crate::layout;
@@ -50,6 +51,23 @@ impl ResourceFile {
         };
         text.replace("/dev/vdb", disk)
     }
+}
+
+/// Puts `/root/cluster.yaml` in force although its resource `r0` is unsafe, as an earlier release
+/// would have. The command refuses that, so it does not get to see the resource file.
+pub(crate) fn apply_with_unsafe_file(node: &mut Machine) {
+    let apply = "crm apply --yes /root/cluster.yaml";
+    let refusal = node.run(&format!("{apply} 2>&1")).unwrap();
+    let has_line = refusal.text.contains("{ fencing resource-and-stonith; }");
+    assert!(refusal.code == 3 && has_line, "{}", refusal.text);
+
+    let hide = "mount --bind /dev/null /etc/drbd.d/r0.res";
+    node.ok(&format!("unshare --mount sh -c '{hide} && {apply}'")).unwrap();
+}
+
+/// The command with which an operator accepts the copy of a group on that node.
+pub(crate) fn promote(node: &str, group: &str) -> String {
+    format!("crm promote --stale {node} {group} --i-am-certain {group} --no-wait")
 }
 
 pub(crate) fn guests_have_drbd_9() -> bool {

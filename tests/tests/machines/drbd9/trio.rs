@@ -7,7 +7,7 @@ use crm_tests::machines::{Laboratory, Machine, Specification};
 
 use crate::minimal_nodes::{self, FENCED, LONG, SERVICE};
 use crate::recorded_pair::{RECORDS, serious_problems, status};
-use crate::resource_files::guests_have_drbd_9;
+use crate::resource_files::{apply_with_unsafe_file, guests_have_drbd_9};
 
 /// It has DRBD's quorum, and no fencing policy.
 const RESOURCE: &str = "resource r0 {
@@ -61,11 +61,11 @@ impl Trio {
         nodes[0].ok("mke2fs -qt ext4 /dev/drbd0").unwrap();
         nodes.iter_mut().try_for_each(records::install_server).unwrap();
 
-        let cluster = FENCED.replace("deadtime: 10s", "deadtime: 4s");
+        let cluster = FENCED.replace("deadtime: 10s", "deadtime: 4s") + "fencing_delay: 2s\n";
+        minimal_nodes::found(nodes, &cluster);
         let server = records::SERVER;
         let configuration = format!(
-            "{cluster}fencing_delay: 2s
-groups:
+            "{cluster}groups:
   web:
     prefer: [alpha, beta]
     resources:
@@ -75,7 +75,8 @@ groups:
       - vip: {SERVICE}/24
 "
         );
-        minimal_nodes::found(nodes, &configuration);
+        nodes[0].write_file("/root/cluster.yaml", &configuration).unwrap();
+        apply_with_unsafe_file(&mut nodes[0]);
 
         let interval = Duration::from_millis(200);
         let client = RecordClient::start(&self.lab, SERVICE.parse().unwrap(), interval).unwrap();

@@ -71,6 +71,8 @@ pub(super) fn verify(pair: &mut RecordedPair) {
     pair.nodes[BETA].until("s=$(drbdadm status r0) && ! echo $s | grep Verify", LONG).unwrap();
     pair.nodes[BETA].ok("dmesg | grep 'Out of sync'").unwrap();
     wait_status_line(pair, &["RISK", "differ"]);
+    let refusal = pair.nodes[BETA].run("crm migrate web alpha --yes 2>&1").unwrap();
+    assert!(refusal.code == 3 && refusal.text.contains("differs"), "{}", refusal.text);
 
     if guests_have_drbd_9() {
         pair.nodes[ALPHA].ok(&invalidate).unwrap();

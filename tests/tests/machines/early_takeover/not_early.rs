@@ -6,6 +6,7 @@ use crm_tests::machines::guarded_pair::{LONG, NAMES};
 use serde_json::Value;
 
 use super::{DRBD_LINK, HANG_DAEMON, Scene};
+use crate::resource_files::promote;
 use crate::resync_gaps::RESYNC_HAS_ENDED;
 
 impl Scene {
@@ -111,11 +112,16 @@ fn r46_unsafe_settings_leave_the_watchdog_wait() {
     let scene = &mut Scene::new();
     let file = "/etc/drbd.d/r0.res";
     let foreign = "s,\"/usr/lib/crm/crm-fence-peer,\"true; /usr/lib/crm/crm-fence-peer,";
-    for (what, edit, is_adjusted) in [
-        ("protocol A", "s/protocol C/protocol A/", true),
-        ("`resource-only`", "s/resource-and-stonith/resource-only/", true),
-        ("a foreign handler", foreign, true),
-        ("a file that is not adjusted yet", "s/suspend-io/io-error/", false),
+    for (what, edit, is_adjusted, needs_operator) in [
+        ("protocol A", "s/protocol C/protocol A/", true, false),
+        ("`resource-only`", "s/resource-and-stonith/resource-only/", true, true),
+        ("a foreign handler", foreign, true, true),
+        (
+            "a file that is not adjusted yet",
+            "s/protocol C;/& rr-conflict violently;/",
+            false,
+            false,
+        ),
     ] {
         let (owner, standby) = (scene.owner, scene.standby());
         let restore = format!("cp /root/r0.res {file}; sync");
@@ -134,6 +140,9 @@ fn r46_unsafe_settings_leave_the_watchdog_wait() {
 
         scene.run(owner, &format!("{HANG_DAEMON}; {restore}"));
         scene.cut_power(owner);
+        if needs_operator {
+            scene.run(standby, &promote(NAMES[standby], "web"));
+        }
         scene.wait_takeover();
         assert!(!scene.was_early(), "{what}");
         scene.run(standby, &format!("{restore}; drbdadm adjust r0"));

@@ -10,10 +10,9 @@ mod ordinary_days;
 mod plan;
 mod repair;
 
-use crm_collections::{SortedMap, SortedSet};
+use crm_collections::SortedMap;
 use std::time::Instant;
 
-use crm_tests::machines::records::Acknowledgement;
 use crm_tests::random::Rng;
 
 use crate::recorded_pair::RecordedPair;
@@ -27,13 +26,13 @@ fn i8_no_record_is_lost_with_our_resource_file() {
 
 #[test]
 #[ignore = "long: fifteen minutes; tests/run machines-long"]
-fn i8_no_record_is_lost_outside_the_window_with_drbds_defaults() {
+fn i8_no_record_is_lost_with_drbds_defaults() {
     run(ResourceFile::Defaults);
 }
 
 #[test]
 #[ignore = "long: fifteen minutes; tests/run machines-long"]
-fn i8_no_record_is_lost_outside_the_window_with_pacemakers_handlers() {
+fn i8_no_record_is_lost_with_pacemakers_handlers() {
     run(ResourceFile::Pacemaker);
 }
 
@@ -46,15 +45,11 @@ struct Trial {
     faults: u64,
     /// How often each fault was injected and each check was made.
     counts: SortedMap<String, u32>,
-    /// The records that were lost inside the window.
-    excused: SortedSet<usize>,
 }
 
 /// What has happened since the last repair.
 #[derive(Default)]
 struct Round {
-    /// The status showed the RISK about `fence-peer` when the round began.
-    risk_shown: bool,
     links_cut: [bool; 2],
     failed_disk: Option<usize>,
     reverted: Option<usize>,
@@ -62,8 +57,6 @@ struct Round {
     replication_broken: bool,
     maintenance: bool,
     standby: [bool; 2],
-    /// The nodes that lost their power without a shutdown.
-    crashed: SortedSet<String>,
     /// The cluster has had a reason to stop or suspend the service.
     disrupted: bool,
     /// The time of the last fault that the cluster has to detect by itself.
@@ -83,7 +76,6 @@ fn run(file: ResourceFile) {
         round: Round::default(),
         faults: 0,
         counts: SortedMap::new(),
-        excused: SortedSet::new(),
     };
     trial.repair();
     trial.check_warnings();
@@ -128,45 +120,25 @@ impl Trial {
 
     fn play(&mut self, steps: &[plan::Step]) {
         let began = Instant::now();
-        let fencings = self.pair.lab.power().requests().len();
-        self.round = Round { risk_shown: self.shows_handler_risk(), ..Round::default() };
+        let is_unsafe = self.file != ResourceFile::Ours;
+        assert_eq!(self.shows_handler_risk(), is_unsafe, "the RISK that names fence-peer");
+        self.round = Round::default();
         for step in steps {
             self.take(*step, began);
         }
 
-        let missing = self.repair();
-        let fenced = self.pair.lab.power().requests().into_iter().skip(fencings);
-        self.round.crashed.extend(fenced.map(|request| request.target));
-        self.judge_losses(missing);
-        let is_unsafe = self.file != ResourceFile::Ours;
-        assert_eq!(self.round.risk_shown, is_unsafe, "the RISK that names fence-peer");
-    }
-
-    /// A loss is excused only if the RISK was shown and the owner crashed inside the window.
-    /// So a planned move may never lose a record.
-    fn judge_losses(&mut self, mut lost: Vec<Acknowledgement>) {
-        lost.retain(|ack| !self.excused.contains(&ack.number));
-        let all = self.pair.client.acknowledgements();
-        for ack in &lost {
-            let excused = self.round.risk_shown
-                && self.round.crashed.contains(&ack.node)
-                && judge::is_in_window(&all, ack);
+        let lost = self.repair();
+        if let Some(ack) = lost.first() {
             let at = ack.received.duration_since(self.started);
-            assert!(excused, "{} records are lost, such as at {at:.1?}: {ack:?}", lost.len());
+            panic!("{} records are lost, such as at {at:.1?}: {ack:?}", lost.len());
         }
-
-        self.excused.extend(lost.iter().map(|ack| ack.number));
-        self.log(&format!("repaired; {} records were lost inside the window", lost.len()));
+        self.log("repaired");
     }
 
     fn report(&self) {
         let all = self.pair.client.acknowledgements();
         self.log(&format!("{:?}: {} faults; {:?}", self.file, self.faults, self.counts));
-        println!(
-            "{} records acknowledged, {} lost inside the window",
-            all.len(),
-            self.excused.len()
-        );
+        println!("{} records acknowledged", all.len());
         println!("first write without the peer to stale mark: {:.1?}", judge::windows(&all));
     }
 

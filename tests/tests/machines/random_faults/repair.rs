@@ -143,13 +143,10 @@ impl Trial {
         serious_problems(&status).iter().any(|problem| names_handler(problem))
     }
 
-    /// Whether the status is clean. With DRBD's defaults, the RISK of the window is no reason for a takeover to
-    /// fail. Pacemaker's handler is one, because DRBD refuses to promote when the handler fails.
+    /// Whether the status is clean, which it never is with an unsafe resource file.
     pub(super) fn promises_takeover(&mut self, node: usize) -> bool {
-        let harmless =
-            |problem: &String| self.file == ResourceFile::Defaults && names_handler(problem);
         status(&mut self.pair.nodes[node]).is_some_and(|status| {
-            serious_problems(&status).iter().all(harmless)
+            serious_problems(&status).is_empty()
                 && status["maintenance"].is_null()
                 && nodes(&status).all(|node| node["standby"] == false)
         })
