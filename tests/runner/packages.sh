@@ -45,6 +45,7 @@ namespaces_packages() {
     quick_packages
     need apache2 apache2 systemd /lib/systemd/systemd fence-agents fence_redfish sbd sbd openipmi ipmi_sim ipmitool ipmitool \
         samba smbd smbclient smbclient redis-server redis-server haproxy haproxy prometheus-alertmanager prometheus-alertmanager
+    compgen -G '/usr/lib/*/samba/vfs/syncops.so' >/dev/null || need samba-vfs-modules syncops.so
 }
 
 lint_packages() { need shellcheck shellcheck ansible-lint ansible-lint; }

@@ -104,7 +104,7 @@ fn samba_serves_its_own_share_on_its_own_address_and_leaves_no_process() {
 }
 
 #[test]
-#[ignore = "needs samba, smbclient and loop devices: tests/run namespaces"]
+#[ignore = "needs samba-vfs-modules, smbclient and loop devices: tests/run namespaces"]
 fn a_closed_file_is_on_the_disk_unless_the_configuration_says_otherwise() {
     isolated(|directory| {
         assert!(may_run("samba", Path::new("/usr/sbin/smbd").exists()));
@@ -115,6 +115,7 @@ fn a_closed_file_is_on_the_disk_unless_the_configuration_says_otherwise() {
         tool(&format!("mount -o loop {at}/disk {at}/volume"));
         tool(&format!("chmod 777 {at}/volume"));
         fs::write(directory.join("note"), "a note\n").expect("note");
+        fs::write(directory.join("empty"), "").expect("empty");
         fs::write(directory.join("more.conf"), "Sync Always = no\n").expect("config");
         let config = format!("{at}/two  spaces.conf");
         let samba =
@@ -137,12 +138,19 @@ fn a_closed_file_is_on_the_disk_unless_the_configuration_says_otherwise() {
             fs::write(&config, text).expect("config");
             samba.run("start").ok();
             client("127.0.0.1", &format!("put {at}/note {name}")).expect("put");
+            if global.is_empty() && is_kept {
+                let copy = format!("scopy {name} copy; put {at}/empty empty; rename copy renamed");
+                client("127.0.0.1", &copy).expect("copied");
+            }
             // A power cut keeps what has reached the device.
             tool(&format!("cp {at}/disk {at}/cut"));
             samba.run("stop").ok();
             tool(&format!("mount -o loop {at}/cut {at}/after"));
             let found = fs::read_to_string(format!("{at}/after/{name}")).unwrap_or_default();
+            let copy = fs::read_to_string(format!("{at}/after/renamed")).unwrap_or_default();
+            let has_empty_file = directory.join("after/empty").exists();
             tool(&format!("umount {at}/after"));
+            assert!(copy == "a note\n" && has_empty_file, "{copy:?}");
             tool(&format!("rm {at}/cut"));
             assert_eq!(found == "a note\n", is_kept, "{global:?}, {share:?}");
         }

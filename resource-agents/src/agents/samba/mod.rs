@@ -5,11 +5,12 @@
 //! sockets are in the state directory. Start and status probe it with an SMB2 negotiate request.
 
 mod negotiate;
+mod write_through;
 
 use std::fs::DirBuilder;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpListener};
-use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
@@ -180,7 +181,7 @@ impl Server {
         let mut command = vec![self.program.clone(), "--foreground".to_owned()];
         command.push("--no-process-group".to_owned());
         command.push("--debug-stdout".to_owned());
-        command.push(format!("--configfile={}", run.join(DEFAULTS).display()));
+        command.push(format!("--configfile={}", write_through::file(run).display()));
         let mut option = |name: &str, value: &str| command.push(format!("--option={name}={value}"));
         option("interfaces", &self.address.to_string());
         option("bind interfaces only", "yes");
@@ -191,17 +192,6 @@ impl Server {
         option("pid directory", &run.display().to_string());
         option("ncalrpc dir", &run.join("ncalrpc").display().to_string());
         Program::new(command)
-    }
-
-    /// Writes the file that the server reads first: our defaults, then the configuration. Samba
-    /// would not let the configuration override an option of the command line.
-    fn write_defaults(&self, run: &Path) -> std::io::Result<()> {
-        // `include` would change the white space in a path, and skips a missing file in silence.
-        let link = run.join("included.conf");
-        state_files::remove(&link)?;
-        symlink(&self.config, &link)?;
-        let text = format!("[global]\n{WRITE_THROUGH}\ninclude = {}\n", link.display());
-        state_files::store(&run.join(DEFAULTS), &text)
     }
 
     fn require_config(&self) -> Outcome {
@@ -288,8 +278,8 @@ fn start(call: &Call, server: &Server) -> Outcome {
         .map_err(|error| Failure::system("cannot use the state directory", &error))?;
     create_directory(&run.join("ncalrpc"))?;
     server.test(call)?;
-    server
-        .write_defaults(&run)
+    let smbd = Program::new(vec![server.program.clone()]).find()?;
+    write_through::store(&run, &server.config, &smbd, call.context.deadline)
         .map_err(|error| Failure::system(format!("cannot write to {}", run.display()), &error))?;
     let address = server.socket().to_string();
     let ready = NegotiateReadiness { server, address };
@@ -328,12 +318,6 @@ impl Readiness for NegotiateReadiness<'_> {
 const DEFAULT_PORT: i64 = 445;
 const SMBD: &str = "smbd";
 const DEFAULT_CONFIG: &str = "/etc/samba/smb.conf";
-/// The name of the file with our defaults.
-const DEFAULTS: &str = "defaults.conf";
-/// Without this, a takeover loses files that a client has closed. The module `syncops` would sync
-/// only once for each file. But it is packaged separately, a share's own `vfs objects` removes it,
-/// and it does not tell the client if the sync fails.
-const WRITE_THROUGH: &str = "strict sync = yes\nsync always = yes";
 const LOCKS: &str = "lock";
 /// Samba's option for each directory, and its name below `state`.
 const DIRECTORIES: [(&str, &str); 4] = [
