@@ -86,7 +86,7 @@ fn with_older_copies(
     managed: &ManagedStatus,
 ) -> Option<ClusterProblem> {
     let marks = &group.stale_marks;
-    let mark = marks.values().find(|mark| MarkKind::of(mark) == MarkKind::Behind)?;
+    let mark = marks.values().find(|mark| MarkKind::of(mark) == MarkKind::InDoubt)?;
     let (why, node) = (mark_reason(mark), latest_copy(managed, |_| true));
     let absent = |it: &&NodeId| !managed.copies.contains_key(*it) && !marks.contains_key(*it);
     let absent = Vec::from_iter(managed.nodes.iter().filter(absent).map(NodeId::as_str));

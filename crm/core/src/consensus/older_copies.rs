@@ -66,7 +66,7 @@ impl View<'_> {
             older.retain(|node| !first.is_stale(&group.id, node));
             for node in &older {
                 let reason = format!("{writers} may have gone on without {node}");
-                first.mark(&group.id, node, MarkKind::Behind, &reason);
+                first.mark(&group.id, node, MarkKind::InDoubt, &reason);
                 forget_sync_state(first, &cluster, &group.id, node);
             }
         }
