@@ -130,10 +130,10 @@ fn node_too_old_for_the_record_does_not_join_and_reports_why() {
     lab.run(Span::secs(10));
     let log = lab.log.join("\n");
     assert!(
-        log.contains("node c speaks protocol 2 to 2, this one 3 to 8; upgrade the older"),
+        log.contains("node c speaks protocol 2 to 2, this one 3 to 9; upgrade the older"),
         "{log}"
     );
-    assert!(log.contains("c refuses a, which speaks protocol 3 to 8"), "{log}");
+    assert!(log.contains("c refuses a, which speaks protocol 3 to 9"), "{log}");
     // It is no silence: neither side takes the other for dead, whatever an operator says.
     for (on, about) in [("b", "c"), ("c", "a")] {
         let status = lab.status(on);
