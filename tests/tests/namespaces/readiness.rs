@@ -87,7 +87,9 @@ fn i11_an_unready_node_is_passed_over_and_gets_no_failback_but_is_tried_last() {
     lab.beats("gamma", A_WHILE);
     assert!(lab.node("gamma").has_address(ADDRESS), "{}", lab.logs());
     assert!(!lab.node("beta").log().contains("group web is starting"), "{}", lab.logs());
-    lab.node("gamma").crm(&["standby", "gamma"]);
+    let refused = lab.node("gamma").run("crm", &["standby", "gamma"]);
+    assert!(refused.code == 1 && refused.stderr.contains("certificate differs"), "{refused:?}");
+    lab.node("gamma").crm(&["standby", "gamma", "--force"]);
     lab.wait_running("web", "beta");
 }
 
