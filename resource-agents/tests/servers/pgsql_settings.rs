@@ -75,7 +75,7 @@ fn a_cluster_of_debians_gets_what_pg_ctlcluster_gives_it() {
 
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
-fn the_variables_of_a_former_unit_are_named_without_their_values() {
+fn the_variables_of_a_former_unit_are_kept_and_named_without_their_values() {
     isolated(|directory| {
         let pair = Pair::without_standby(directory, "");
         let inspect = || pair.node("a", "").run("inspect").ok().stdout;
@@ -97,6 +97,16 @@ fn the_variables_of_a_former_unit_are_named_without_their_values() {
             assert_eq!(found.contains("unit: WALG_KEY;"), more.is_some(), "{found}");
             assert!(!found.contains("hunter2"), "{found}");
         }
+
+        pair.node("a", "a").run("stop").ok();
+        pair.node("a", "a").run("start").ok();
+        let check = "COPY (SELECT) TO PROGRAM 'cat; test \"$WALG_KEY\" = hunter2'";
+        pair.sql("a", check);
+
+        assert!(!inspect().contains("can lose"));
+        pair.sql("a", "ALTER ROLE replicator SET synchronous_commit = off");
+        let found = inspect();
+        assert!(found.contains("can lose the commits of role replicator, because"), "{found}");
     });
 }
 

@@ -13,11 +13,9 @@ use super::rejoin::new_copy;
 use super::replication::upstream::Upstream;
 use super::replication::{logical_slots, standby_limits};
 use super::server::launch::Launch;
-use super::server::{programs, settings, takeover};
+use super::server::{programs, settings, takeover, unit_variables};
 use super::{Instance, managed_settings};
 use crate::contract::{Call, Failure, Outcome};
-use crate::shared::procfs;
-use crate::supervised::environment;
 
 /// A setting, an SQL condition for a bad value, an SQL expression for a good one, and the reason.
 const SETTINGS: [[&str; 4]; 12] = [
@@ -71,7 +69,7 @@ const SETTINGS: [[&str; 4]; 12] = [
 ];
 
 /// Each prints a finding, or nothing.
-const FINDINGS: [&str; 4] = [
+const FINDINGS: [&str; 5] = [
     "SELECT 'fix: this server is a standby; run the command on the primary' WHERE pg_is_in_recovery()",
     "SELECT 'fix: the server listens on ' || quote_literal(setting) || ' only; set listen_addresses = ''*'' on every \
      node and restart it' FROM pg_settings WHERE name = 'listen_addresses' AND setting IN ('', 'localhost', '127.0.0.1')",
@@ -79,6 +77,13 @@ const FINDINGS: [&str; 4] = [
      WHERE error = 'setting could not be applied' HAVING count(*) > 0",
     "SELECT 'note: each node needs the directories of the tablespaces, empty before its first copy' \
      WHERE EXISTS (SELECT FROM pg_tablespace WHERE spcname NOT LIKE 'pg\\_%')",
+    "SELECT 'note: a failover can lose the commits of ' || string_agg(DISTINCT \
+       concat_ws(' in ', 'role ' || rolname, 'database ' || datname), ', ') \
+       || ', because their own synchronous_commit does not wait for a standby' \
+     FROM pg_db_role_setting LEFT JOIN pg_roles r ON r.oid = setrole \
+       LEFT JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) entry \
+     WHERE entry ~* '^synchronous_commit=(local|off|false|no|0)$' \
+       AND (setrole, setdatabase) <> (0, 0) HAVING count(*) > 0",
 ];
 
 pub(super) fn inspect(call: &Call, instance: &Instance) -> Outcome {
@@ -95,7 +100,7 @@ pub(super) fn inspect(call: &Call, instance: &Instance) -> Outcome {
     lines.extend(session.ask(&FINDINGS)?.lines().map(str::to_owned));
     let at_risk = session.ask(&[concat!("SELECT ", logical_slots::at_risk!())])?;
     lines.extend(logical_slots::warning(&at_risk).map(|warning| format!("note: {warning}")));
-    lines.extend(lost_variables(&session).map(|warning| format!("note: {warning}")));
+    lines.extend(unit_variables::notes(&session).iter().map(|note| format!("note: {note}")));
     if instance.datadir.join("pg_wal").is_symlink() && call.parameters.text("waldir").is_none() {
         lines.push("note: pg_wal is a link; set `waldir`, or a node without data gets its WAL inside the data directory".to_owned());
     }
@@ -142,39 +147,6 @@ fn same_port(session: &Session<'_>) -> Outcome {
         _ => Ok(()),
     }
 }
-
-/// Names the variables that the server has from its systemd unit, and would lose at its next start.
-/// Their values may be secrets.
-fn lost_variables(session: &Session<'_>) -> Option<String> {
-    let bytes = procfs::read_bytes(format!("/proc/{}/environ", session.pid)).ok()?;
-    let text = String::from_utf8_lossy(&bytes);
-    let mut names = Vec::from_iter(text.split('\0').filter_map(|it| Some(it.split_once('=')?.0)));
-    // A server that was started from a shell has all variables of that login.
-    if !names.contains(&"INVOCATION_ID") {
-        return None;
-    }
-
-    let kept = Launch::of(session.instance).ok()?.environment();
-    names.retain(|name| {
-        let is_automatic = AUTOMATIC_NAMES.split(' ').any(|it| it == *name)
-            || AUTOMATIC_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-            || environment::is_ours(name);
-        !is_automatic && kept.iter().all(|(own, _)| own != name)
-    });
-    (!names.is_empty()).then(|| {
-        format!(
-            "crm starts the server without these variables of its systemd unit: {}; set them in \
-             the commands that need them, or on Debian in the file `environment` beside \
-             postgresql.conf",
-            names.join(", ")
-        )
-    })
-}
-
-/// Variables that systemd, a shell, `pg_ctl` or a packaged unit sets without the operator.
-const AUTOMATIC_NAMES: &str = "_ HOME LANG LANGUAGE LOGNAME OLDPWD PATH PWD SHELL SHLVL USER \
-    PGDATA PGLOCALEDIR PGPORT PGSYSCONFDIR RUNTIME_DIRECTORY";
-const AUTOMATIC_PREFIXES: [&str; 4] = ["LC_", "MEMORY_PRESSURE_", "PG_", "SYSTEMD_"];
 
 /// A setting, its new value, and the reason.
 type Proposal = (String, String, &'static str);

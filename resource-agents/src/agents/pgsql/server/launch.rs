@@ -5,7 +5,7 @@ use std::os::unix::fs::{DirBuilderExt, chown};
 use std::path::{Path, PathBuf};
 
 use super::config_files::Config;
-use super::{debian, programs, settings, takeover};
+use super::{debian, programs, settings, takeover, unit_variables};
 use crate::agents::pgsql::Instance;
 use crate::agents::pgsql::data::datadir;
 use crate::contract::deadline::Deadline;
@@ -59,6 +59,7 @@ impl<'a> Launch<'a> {
         // With this, the server's children give up its protection from the OOM killer.
         let mut all =
             vec![("PG_OOM_ADJUST_FILE".to_owned(), "/proc/self/oom_score_adj".to_owned())];
+        all.extend(unit_variables::read(self.instance));
         if let Some(cluster) = debian::Cluster::of(&self.config_file) {
             all.extend(cluster.environment(self.instance, &self.config));
         }

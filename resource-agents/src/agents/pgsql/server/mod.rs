@@ -13,3 +13,4 @@ pub(super) mod servers;
 pub(super) mod settings;
 pub(super) mod shutdown_blockers;
 pub(super) mod takeover;
+pub(super) mod unit_variables;

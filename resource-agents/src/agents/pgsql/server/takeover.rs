@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::config_files::{self, Config};
 use super::launch::{ACCESS_FILES, Launch};
-use super::{debian, server_log, settings};
+use super::{debian, server_log, settings, unit_variables};
 use crate::agents::pgsql::Instance;
 use crate::agents::pgsql::data::datadir;
 use crate::agents::pgsql::data::side_directory::SideDirectory;
@@ -23,7 +23,7 @@ pub(crate) fn path(instance: &Instance) -> PathBuf {
     SideDirectory::of(instance).join("taken-over")
 }
 
-/// Notes the files of the server that runs on this node.
+/// Notes the files and the variables of the server that runs on this node.
 ///
 /// # Errors
 /// The parameter `config` names another file than the server uses, or the note cannot be written.
@@ -44,6 +44,7 @@ pub(crate) fn from_server(session: &Session<'_>) -> Outcome {
     if let Some(log) = log.filter(|log| !usual.iter().any(|it| datadir::is_same(it, log))) {
         text += &config_files::line(server_log::TAKEN_OVER, &log.to_string_lossy());
     }
+    unit_variables::keep(session)?;
     store(instance, &text)
 }
 
