@@ -53,9 +53,11 @@ impl Agent for Promotable {
 /// Whether the agent would have to find the best copy by attributes of other nodes, which our tools do not share.
 pub fn compares_copies(name: &str, parameters: &SortedMap<String, String>) -> bool {
     parameters.get("copies").is_some_and(|copies| copies == EACH_NODE)
-        && ["db2", "galera", "mariadb", "mysql", "pgsql", "pgsqlms", "rabbitmq-server-ha", "redis"]
-            .contains(&name)
+        && DATABASES.split(' ').any(|known| known == name)
 }
+
+const DATABASES: &str = "SAPHana SAPHanaController db2 galera mariadb mysql pgsql pgsqlms \
+    rabbitmq-server-ha redis";
 
 struct Service<'a> {
     call: &'a Call,
