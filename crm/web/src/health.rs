@@ -7,6 +7,9 @@ use crate::http::Response;
 use crm_api::{Gravity, Snapshot, is_served, runs};
 use crm_core::data::replication::{PRIMARY, STANDBY};
 use crm_core::data::status::Status;
+use crm_core::data::status::Warning;
+use crm_core::placement::is_exclusive;
+use crm_core::types::id::NodeId;
 
 pub(crate) fn answer(rest: &str, query: &str, snapshot: &Snapshot) -> Response {
     let status = &snapshot.status;
@@ -49,8 +52,17 @@ fn role(status: &Status, name: &str, wanted: &str) -> Response {
         return Response::text(404, "expected the role primary or standby\n");
     }
     let own = status.node.as_ref().and_then(|node| service.roles.get(node));
+    let is_stale = |id: &NodeId| {
+        status.warning_details.iter().any(|warning| {
+            matches!(warning, Warning::StalePrimary { service: of, node, is_serving: false, .. }
+                if *of == service.id && node == id)
+        })
+    };
+    let claims = service.roles.iter().filter(|(node, role)| is_exclusive(role) && !is_stale(node));
     // The reason is set while several nodes claim to be the primary.
-    let is_certain = status.quorum && service.reason.is_empty();
+    let is_settled =
+        service.reason.is_empty() || (service.roles.keys().any(is_stale) && claims.count() <= 1);
+    let is_certain = status.quorum && is_settled && !status.node.as_ref().is_some_and(is_stale);
     match own.filter(|_| is_certain) {
         Some(own) if own == wanted => {
             Response::text(200, format!("{name} has the role {own} here\n"))
@@ -97,6 +109,20 @@ mod tests {
         assert_eq!(role(&status, "other", "primary").status, 404);
         assert_eq!(codes(&Status { quorum: false, ..status.clone() }), [503, 503, 404]);
         status.services[0].reason = "two nodes claim the role".into();
+        assert_eq!(codes(&status), [503, 503, 404]);
+
+        status.services[0].roles.insert("beta".into(), "primary".into());
+        status.warn(Warning::StalePrimary {
+            service: "pg".into(),
+            node: "beta".into(),
+            promoted: Some("alpha".into()),
+            group: None,
+            is_serving: false,
+        });
+        assert_eq!(codes(&status), [200, 503, 404]);
+        status.node = Some("beta".into());
+        status.services[0].roles.remove(&NodeId::new("alpha"));
+        status.services[0].reason.clear();
         assert_eq!(codes(&status), [503, 503, 404]);
     }
 

@@ -102,10 +102,54 @@ fn a_stale_primary_gets_no_address_and_is_an_alarm() {
     assert_eq!(wrong, 0, "the stale primary was reached\n{}", pair.lab.logs());
     assert!(!pair.lab.node("alpha").has_address(WRITER));
     assert!(pair.lab.node("beta").has_address(WRITER));
+    // While the real primary restarts, the address is nowhere, and the status names the way out.
+    pair.database("beta", "ORA-01034: ORACLE not available");
+    pair.lab.wait("the status asks", Duration::from_secs(30), |lab| {
+        let shown = lab.node("alpha").run("crm", &["status"]).stdout;
+        shown.contains("writer is down") && shown.contains("`crm migrate writer alpha`")
+    });
+    pair.database("beta", PRIMARY);
+    pair.lab.wait_running("writer", "beta");
+    assert!(by(&writer.answers(), "alpha").iter().all(|answer| answer.at < begun));
+    // An operator can go back, and forth again.
+    for node in ["alpha", "beta"] {
+        pair.lab.node("beta").crm(&["migrate", "writer", node]);
+        assert_eq!(holders(&pair, WRITER), [node]);
+    }
     // Reinstated, it serves the readers.
     pair.database("alpha", STANDBY);
     pair.lab.wait_running("reader", "alpha");
     assert!(!disputed(&pair.lab));
+}
+
+/// Without a quorum the promotion cannot be recorded, so the promoted node has to remember it.
+#[test]
+fn a_promotion_without_a_quorum_outlasts_a_power_cut() {
+    let mut pair = start_pair(", interval: 300ms", "");
+    for node in TWO {
+        pair.lab.power_off(node);
+    }
+    pair.database("beta", PRIMARY);
+    let boot = |lab: &mut Laboratory, node: &str| {
+        lab.power_on(node);
+        lab.node_mut(node).start_daemon(&[]);
+    };
+    boot(&mut pair.lab, "beta");
+    let note = pair.lab.node("beta").etc("../state/db.was-primary");
+    pair.lab.wait("beta has noted its promotion", Duration::from_secs(30), |_| note.exists());
+    pair.lab.power_off("beta");
+
+    pair.database("beta", "ORA-01034: ORACLE not available");
+    for node in ["beta", "alpha"] {
+        boot(&mut pair.lab, node);
+    }
+    pair.lab.wait("alpha is stale, and has no address", Duration::from_secs(30), |lab| {
+        let warnings = lab.view().map(|status| status.warning_details).unwrap_or_default();
+        warnings.iter().any(|it| matches!(it, Warning::StalePrimary { is_serving: false, .. }))
+            && holders(&pair, WRITER).is_empty()
+    });
+    pair.database("beta", PRIMARY);
+    pair.lab.wait_running("writer", "beta");
 }
 
 /// The policy stops the old primary that opens again, but not during maintenance.

@@ -2,10 +2,11 @@
 
 use crate::formatting::names;
 use crm_core::data::compat::status::last_failure;
+use crm_core::data::primary_history::STALE_PRIMARY;
 use crm_core::data::status::{
     Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Status, Warning,
 };
-use crm_core::types::id::NodeId;
+use crm_core::types::id::{GroupId, NodeId};
 
 /// How many nodes one line explains. `crm why` has all of them.
 const EXPLAINED: usize = 2;
@@ -52,6 +53,9 @@ pub fn steps_to_allow(group: &GroupStatus, exclusion: &Exclusion, status: &Statu
         Obstacle::Stale { .. } | Obstacle::BadCopy { .. } => {
             format!("bring the copy on {id} up to date; `crm drbd status` there shows its state")
         }
+        Obstacle::OtherRole { held, .. } if held == STALE_PRIMARY => {
+            choose_primary(exclusion.colocated.as_ref().unwrap_or(&group.id), id)
+        }
         Obstacle::OtherRole { service, .. }
         | Obstacle::NoRole { service, .. }
         | Obstacle::RoleDisputed { service, .. } => {
@@ -66,6 +70,10 @@ pub fn steps_to_allow(group: &GroupStatus, exclusion: &Exclusion, status: &Statu
         Obstacle::Colocation => "make the groups that it runs with able to run there".to_owned(),
         _ => format!("fix that on {id}; the cluster notices the repair by itself"),
     }]
+}
+
+pub(super) fn choose_primary(group: &GroupId, node: &NodeId) -> String {
+    format!("only if {node} has the right data: `crm migrate {group} {node}`")
 }
 
 fn bring_back(node: &NodeStatus, status: &Status) -> Option<String> {

@@ -282,12 +282,26 @@ fn warning(warning: &Warning, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
                  `journalctl -u crmd` there has the error, and crmd keeps trying"
             )))
         }
-        Warning::RoleDisputed { role, .. } => Some(
-            problem.why("their data may diverge, and no group is moved meanwhile").next(format!(
+        Warning::RoleDisputed { role, .. } => {
+            Some(problem.why("their data may diverge").next(format!(
                 "stop the stale server with its own tools. That is usually the former {role}; \
                  `crm events` shows the changes of role"
-            )),
-        ),
+            )))
+        }
+        Warning::StalePrimary { node, promoted, group, is_serving, .. } => {
+            let why = match is_serving {
+                true => "it keeps its clients until it stops, and never gets them back",
+                false => "its data may be old, so it gets no group until it has been a standby",
+            };
+            let mut next = format!("make {node} a standby with the server's own tools");
+            if let Some(group) = group {
+                if let Some(promoted) = promoted.as_ref().filter(|_| *is_serving) {
+                    next += &format!(", or `crm migrate {group} {promoted}` moves the clients now");
+                }
+                next += &format!("; {}", advice::choose_primary(group, node));
+            }
+            Some(problem.node(node).why(why).next(next))
+        }
         Warning::FencingFailed { node, .. } => Some(problem.node(node).next(format!(
             "check {node}, then repair the device or the network to it; if {node} is still \
              silent then, the cluster switches it off and takes over by itself. \

@@ -1,5 +1,6 @@
 //! The coordinator writes each command into the next record, or refuses it with a reason.
 
+use super::chosen_primary::ChosenPrimary;
 use super::clear::clear;
 use super::everywhere::command_for_service;
 use super::maintenance_wait::{maintained_with, note_interrupted};
@@ -17,7 +18,7 @@ use crate::local_groups::LocalGroups;
 use crate::maintenance::MaintenanceTimer;
 use crate::model::{Cluster, WITNESS};
 use crate::outbox::Outbox;
-use crate::placement::{Refusal, why_not_move};
+use crate::placement::{Refusal, Situation, why_not_move};
 use crate::planning::Planner;
 use crate::planning::runs::update_node;
 use crate::types::id::{GroupId, NodeId};
@@ -167,7 +168,13 @@ pub(crate) fn carry_out(
             *next.intents.restarts.entry(group.clone()).or_default() += 1;
             Ok(format!("group {group} is to restart where it is"))
         }
-        Command::Migrate { group, to } => migrate(planner, next, &cluster, group, to),
+        Command::Migrate { group, to } => {
+            let chosen = to
+                .as_ref()
+                .and_then(|to| ChosenPrimary::of(view, local, next, &cluster, (&group, to)));
+            let message = migrate(planner, next, &cluster, group, to, chosen.as_ref())?;
+            Ok(message + &chosen.map(|it| it.record(next)).unwrap_or_default())
+        }
         Command::Standby { node } => {
             known_node(&cluster, &node)?;
             next.intents.standby.insert(node.clone());
@@ -292,6 +299,7 @@ fn migrate(
     cluster: &Cluster,
     group: GroupId,
     to: Option<NodeId>,
+    chosen_primary: Option<&ChosenPrimary>,
 ) -> Result<String, Outcome> {
     known_group(cluster, &group)?;
     if let Some(node) = &to {
@@ -317,11 +325,15 @@ fn migrate(
     let verdicts =
         planner.last().choice(&group).map(|it| it.verdicts.as_slice()).unwrap_or_default();
     let situation = planner.last().situation(next, cluster);
+    let roles = situation.as_ref().zip(chosen_primary).map(|(now, it)| it.roles_after(now.roles));
+    let situation =
+        situation.map(|it| Situation { roles: roles.as_ref().unwrap_or(it.roles), ..it });
     let refusal = |node: &NodeId| why_not_move(situation.as_ref()?, &group, node);
     let hint = format!("`crm why {group}` shows every node");
     let target = match to {
         Some(node) => {
-            if let Some(verdict) = verdicts.iter().find(|it| it.node == node && !it.possible) {
+            let verdict = verdicts.iter().find(|it| it.node == node && !it.possible);
+            if let Some(verdict) = verdict.filter(|_| chosen_primary.is_none()) {
                 let why = format!("group {group} cannot run on node {node}: {}", verdict.reason);
                 return Err(refused(why, &hint));
             }

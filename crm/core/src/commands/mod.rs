@@ -2,6 +2,7 @@
 //! committed (I5).
 
 mod apply;
+mod chosen_primary;
 mod clear;
 mod cut_off_owner;
 mod everywhere;

@@ -17,6 +17,7 @@ mod own_shutdown;
 pub mod packet;
 pub mod planned_move;
 pub mod preview;
+pub mod primary_history;
 pub mod readiness;
 pub mod reboot;
 pub mod record;

@@ -7,6 +7,7 @@ use super::encoding;
 use super::guard::Guard;
 use super::packet::{GroupPhase, MINOR_HIGHEST, MINOR_LOWEST};
 use crate::data::planned_move::PlannedMove;
+use crate::data::primary_history::PrimaryHistory;
 use crate::data::reboot::RebootRun;
 use crate::data::replication::Ledger;
 use crate::data::revision::{Probation, Revision};
@@ -105,6 +106,9 @@ pub struct Record {
     /// For a replicated group without a grant: the nodes that shut down with every write (R48).
     #[serde(default)]
     pub complete_copies: SortedMap<GroupId, SortedSet<NodeId>>,
+    /// Of the observed services (R49). An earlier release may drop them.
+    #[serde(default)]
+    pub primaries: SortedMap<ServiceId, PrimaryHistory>,
 }
 
 /// The last known state of a group on a node that does not own it.
@@ -519,7 +523,7 @@ impl Record {
 hash_by!(ConfigText: digest; without text);
 hash_by!(Record: stamp voters old_voters config intents failures failures_counted stale_marks grants roles
     armed retired tie_wait ledgers rollouts handovers revisions probation moves reboot
-    second_copies last_ran guards complete_copies;
+    second_copies last_ran guards complete_copies primaries;
     without history needs seal);
 
 /// Fingerprints are left out of the hash: they only show whether histories have diverged.
@@ -546,10 +550,10 @@ impl Record {
     /// Notes which version it takes to understand this record.
     pub(crate) fn note_needs(&mut self) {
         self.needs = 0;
-        let revisions = std::mem::take(&mut self.revisions);
+        let skippable = (std::mem::take(&mut self.revisions), std::mem::take(&mut self.primaries));
         // Every part of a record can be written.
         let needs = encoding::needs(self).unwrap_or(MINOR_HIGHEST);
-        self.revisions = revisions;
+        (self.revisions, self.primaries) = skippable;
         let has_meta_data = !split_committed(&self.config.text).1.is_empty();
         let needs = if has_meta_data { needs.max(META_DATA_MINOR) } else { needs };
         self.needs = if needs > MINOR_LOWEST { needs } else { 0 };

@@ -64,6 +64,7 @@ impl Record {
             last_ran: _,
             guards: _,
             complete_copies: _,
+            primaries: _,
         } = self;
         let mut all = Fnv::default();
         all.tag(1).stamp(stamp);

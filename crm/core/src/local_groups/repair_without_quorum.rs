@@ -86,7 +86,7 @@ impl LocalGroups {
             && !given_away
             && !lacks_ledger
             && !self.waits_for_other_copy(id)
-            && self.holds_followed_role(group)
+            && self.may_follow(view, group)
     }
 }
 

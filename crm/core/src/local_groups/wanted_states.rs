@@ -13,6 +13,7 @@ use crate::env::Env;
 use crate::execution::{OperatorOrders, Orders, Want};
 use crate::model::Group;
 use crate::outbox::Outbox;
+use crate::placement::is_exclusive;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 use crate::watchdog::Watchdog;
@@ -67,7 +68,7 @@ impl LocalGroups {
                 if cleared {
                     self.established.entry(group.id.clone()).or_insert(grant.since);
                 }
-                if (cleared && self.holds_followed_role(group)) || self.repairs_alone(view, group) {
+                if (cleared && self.may_follow(view, group)) || self.repairs_alone(view, group) {
                     Permission::Start
                 } else if lapsed {
                     Permission::Lapsed
@@ -183,6 +184,17 @@ impl LocalGroups {
         let held = self.roles.get(&follow.service).and_then(|report| report.role.as_ref());
         let fits = |role: &String| *role == follow.role || Some(role) == follow.otherwise.as_ref();
         held.is_some_and(fits) || !Rule::RoleIsFollowed.holds()
+    }
+
+    /// The same, unless the role is that of a primary which another node has replaced (R49).
+    pub(super) fn may_follow(&self, view: View<'_>, group: &Group) -> bool {
+        let is_replaced =
+            group.follow.as_ref().zip(view.record()).is_some_and(|(follow, record)| {
+                let held =
+                    self.roles.get(&follow.service).and_then(|report| report.role.as_deref());
+                held.is_some_and(is_exclusive) && record.is_replaced(&follow.service, &view.env.id)
+            });
+        self.holds_followed_role(group) && !is_replaced
     }
 
     /// A failure that the record no longer knows was cleared or has expired: try again.

@@ -56,6 +56,7 @@ pub use answer::place;
 pub use choice::{Choice, Placement};
 pub use holds::{Hold, Holds, Objection, Stay, apply_holds};
 pub use questions::{why_not_empty, why_not_move};
-pub use roles::is_exclusive;
+pub(crate) use roles::is_standby;
+pub use roles::{is_exclusive, primary_followers};
 pub use situation::{FaultDuration, NeedsSituation, NodeSituation, Situation, StepCause, Steps};
 pub use stop_order::stop_order;

@@ -7,12 +7,33 @@ use super::situation::NodeSituation;
 use crate::data::packet::GroupPhase;
 use crate::data::replication::{PRIMARY, STANDBY};
 use crate::data::status::Obstacle;
+use crate::model::{Cluster, Group};
 use crate::types::id::ServiceId;
 
 /// A role that at most one node may hold at a time.
 #[must_use]
 pub fn is_exclusive(role: &str) -> bool {
     ["primary", "master"].iter().any(|name| role.eq_ignore_ascii_case(name))
+}
+
+/// Whether a server in this role of an observed service copies from a primary. That is shown by a
+/// usual name, such as `mounted-standby`, or by a group that follows the role.
+pub(crate) fn is_standby(cluster: &Cluster, service: &ServiceId, role: &str) -> bool {
+    let name = role.to_ascii_lowercase();
+    let has_any = |words: &[&str]| words.iter().any(|word| name.contains(word));
+    let mut follows = cluster.followers(service.as_str()).filter_map(|it| it.follow.as_ref());
+    !has_any(&["primary", "master"])
+        && (has_any(&["standby", "secondary", "replica", "slave", "follower", "backup"])
+            || follows.any(|it| it.role == role))
+}
+
+/// The groups that follow the primary of a service.
+pub fn primary_followers<'a>(
+    cluster: &'a Cluster,
+    service: &'a ServiceId,
+) -> impl Iterator<Item = &'a Group> {
+    let followers = cluster.followers(service.as_str());
+    followers.filter(|group| group.follow.as_ref().is_some_and(|it| is_exclusive(&it.role)))
 }
 
 /// The group of the managed service whose primary this group must be beside.

@@ -5,13 +5,14 @@ use crate::consensus::View;
 use crate::data::compat::status::warning_text;
 use crate::data::config_change::OUTDATED_ATTRIBUTE;
 use crate::data::packet::RoleReport;
+use crate::data::primary_history::{PRIMARY_HISTORY_MINOR, Standing};
 use crate::data::status::event::EventData;
 use crate::data::status::{ManagedStatus, RoleAnswer, RolloutStatus, ServiceStatus, Warning};
 use crate::local_groups::LocalGroups;
 use crate::local_groups::node_checks::CHECK_ATTRIBUTE;
 use crate::model::Service;
 use crate::outbox::Outbox;
-use crate::placement::is_exclusive;
+use crate::placement::{is_exclusive, primary_followers};
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::Time;
 use crm_collections::{SortedMap, SortedSet};
@@ -102,6 +103,34 @@ impl RoleChanges {
     pub(super) fn disputes(&self, view: View<'_>) -> Vec<Warning> {
         let services = view.env.config.iter().flat_map(|cluster| &cluster.services);
         services.filter_map(|service| self.dispute(view, service)).collect()
+    }
+
+    /// R49: the nodes that claim to be the primary although another one has replaced them.
+    pub(super) fn stale_primaries(&self, view: View<'_>) -> Vec<Warning> {
+        let Some((record, cluster)) = view.last_known_state() else { return Vec::new() };
+        let mut warnings = Vec::new();
+        for (service, history) in &record.primaries {
+            for (node, report, _) in self.answers(view, service) {
+                let claims = report.role.as_deref().is_some_and(is_exclusive);
+                if !claims || !record.is_replaced(service, node) {
+                    continue;
+                }
+                let warning = Warning::StalePrimary {
+                    service: service.clone(),
+                    node: node.clone(),
+                    promoted: history.with(Standing::Primary).next().cloned(),
+                    group: primary_followers(cluster, service).next().map(|it| it.id.clone()),
+                    is_serving: history.of(node) == Some(Standing::Outgoing),
+                };
+                // A node that was downgraded could not decode a status with this variant.
+                let mut versions = view.members.versions().values();
+                warnings.push(match versions.all(|minor| *minor >= PRIMARY_HISTORY_MINOR) {
+                    true => warning,
+                    false => Warning::Other { text: warning.to_string() },
+                });
+            }
+        }
+        warnings
     }
 
     /// The observed services whose role some nodes still find by an earlier definition.

@@ -62,6 +62,7 @@ impl Snapshot<'_> {
         }
 
         warnings.extend(self.role_changes.disputes(self.view));
+        warnings.extend(self.role_changes.stale_primaries(self.view));
         warnings.extend(self.view.members.unnamed(self.view.env, self.view.stamp()));
         warnings.extend(self.not_following());
         let restored = self.view.peers().iter().filter(|(_, peer)| peer.rolled_back);

@@ -13,6 +13,7 @@ mod role_answer;
 pub(crate) mod stale_primary;
 #[cfg(test)]
 mod tests;
+mod was_primary;
 mod working_definition;
 
 use self::observer::Observer;
@@ -58,6 +59,7 @@ impl Services {
         for id in gone {
             self.observed.remove(&id);
             working_definition::forget(&self.context, &id);
+            was_primary::forget(&self.context, &id);
             let report = RoleReport { role: None, attributes: SortedMap::new() };
             self.context.to_loop.input(Input::RoleSeen { service: id, report });
         }

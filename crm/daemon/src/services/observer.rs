@@ -1,6 +1,7 @@
 //! Observes one service on this node with checks and agent events, and reports its role.
 
 use super::debounce::{Debouncer, RoleAnswer};
+use super::was_primary::WasPrimary;
 use super::{role_answer, working_definition};
 use crate::executor::{Attribute, CallContext, Redactor, call_agent, listen};
 use crm_collections::SortedMap;
@@ -8,6 +9,7 @@ use crm_core::Input;
 use crm_core::data::config_change::OUTDATED_ATTRIBUTE;
 use crm_core::data::operation::{Action, Operation};
 use crm_core::data::packet::RoleReport;
+use crm_core::data::primary_history::WAS_PRIMARY_ATTRIBUTE;
 use crm_core::data::status::event::EventData;
 use crm_core::model::{OnFail, Resource, Service};
 use crm_core::types::id::{GroupId, OpId, ResourceId};
@@ -46,6 +48,7 @@ pub(super) struct Observer {
     lag: Option<String>,
     /// Set while an earlier definition is used: why the new one fails, if it has been tried.
     outdated: Option<String>,
+    was_primary: Option<WasPrimary>,
     reported: Option<(RoleReport, Instant)>,
 }
 
@@ -239,6 +242,10 @@ impl Observer {
             if let Some(value) = value {
                 attributes.insert(name.to_owned(), value.clone());
             }
+        }
+        let memory = self.was_primary.get_or_insert_with(|| WasPrimary::load(context, &service.id));
+        if memory.update(self.debouncer.role()) {
+            attributes.insert(WAS_PRIMARY_ATTRIBUTE.to_owned(), String::new());
         }
         let report = RoleReport { role: self.debouncer.role().map(str::to_owned), attributes };
         let worth_it = self.reported.as_ref().is_none_or(|(last, at)| {

@@ -1,18 +1,19 @@
 //! Runs `on_stale`, the operator's command that stops a second primary of an observed service.
 //!
-//! The cluster cannot see whose data are newer. It considers this node's primary stale if the
-//! groups that follow the role run on another node that also claims it. A standby that was seen
-//! being promoted is never stale, because it is the newer primary.
+//! It runs if the cluster state marks this node's primary as stale (R49), and the groups that
+//! follow the role run on another node that also claims it. Beside an older release there may be no
+//! such mark. Then only this daemon's memory spares a standby that has been promoted.
 
 use crate::control::ClientRequest;
 use crate::event_sender::EventSender;
 use crate::executor::{CallContext, call_agent};
 use crm_api::{Reply, Request};
 use crm_core::data::operation::{Action, Operation};
-use crm_core::data::status::Status;
+use crm_core::data::primary_history::PRIMARY_HISTORY_MINOR;
 use crm_core::data::status::event::EventData;
+use crm_core::data::status::{Status, Warning};
 use crm_core::model::{Cluster, Service};
-use crm_core::placement::is_exclusive;
+use crm_core::placement::{is_exclusive, primary_followers};
 use crm_core::types::id::{GroupId, NodeId, OpId};
 use crm_core::types::time::{Span, Time};
 use std::rc::Rc;
@@ -83,12 +84,7 @@ impl StalePrimaries {
             if service.on_stale.is_none() || !service.is_observed_on(own) {
                 continue;
             }
-            let followers = cluster.groups.iter().filter(|group| {
-                group
-                    .follow
-                    .as_ref()
-                    .is_some_and(|it| it.service == service.id && is_exclusive(&it.role))
-            });
+            let followers = primary_followers(cluster, &service.id);
             let check_time = service.interval.max(service.timeouts.status).as_micros();
             let checks_time = Span::micros(check_time.saturating_mul(u64::from(service.fall) + 1));
             let known = before.iter().find(|watched| watched.service.id == service.id);
@@ -163,8 +159,8 @@ impl WatchedService {
     }
 }
 
-/// Asks the coordinator, which alone knows all roles, whether this node and another both claim it.
-async fn is_disputed(requests: &EventSender<ClientRequest>, service: &str) -> bool {
+/// Asks the coordinator, which alone knows all roles, whether this is a stale second primary.
+async fn is_stale(requests: &EventSender<ClientRequest>, service: &str) -> bool {
     let (answer, answered) = tokio::sync::oneshot::channel();
     let client_request =
         ClientRequest { request: Request::Status, who: "on_stale".to_owned(), answer };
@@ -174,16 +170,24 @@ async fn is_disputed(requests: &EventSender<ClientRequest>, service: &str) -> bo
         status.services.iter().filter(|it| it.id.as_str() == service).flat_map(|it| &it.roles);
     let claimants: Vec<_> =
         roles.filter(|(_, role)| is_exclusive(role)).map(|(node, _)| node).collect();
-    claimants.len() > 1 && status.node.as_ref().is_some_and(|own| claimants.contains(&own))
+    let Some(own) = status.node.as_ref().filter(|own| claimants.contains(own)) else {
+        return false;
+    };
+    let is_marked = status.warning_details.iter().any(|warning| {
+        matches!(warning, Warning::StalePrimary { service: of, node, promoted: Some(promoted), .. }
+            if of.as_str() == service && node == own && claimants.contains(&promoted))
+    });
+    let has_no_marks = status.versions.values().any(|minor| *minor < PRIMARY_HISTORY_MINOR);
+    claimants.len() > 1 && (is_marked || has_no_marks)
 }
 
-/// Runs the command unless this is the only primary. The executor reports it like any hook.
+/// Runs the command if the coordinator agrees. The executor reports it like any hook.
 pub(crate) async fn run(
     context: Rc<CallContext>,
     hook: Box<Operation>,
     requests: EventSender<ClientRequest>,
 ) {
-    if !is_disputed(&requests, hook.group.as_str()).await {
+    if !is_stale(&requests, hook.group.as_str()).await {
         return;
     }
     context.to_loop.event(EventData::StalePrimary { service: hook.group.as_str().into() });

@@ -6,7 +6,9 @@ use crate::queue::{Seat, WorldEvent};
 use crate::world::World;
 use crm_collections::SortedMap;
 use crm_core::Input;
+use crm_core::data::command::Command;
 use crm_core::data::packet::RoleReport;
+use crm_core::data::status::Warning;
 use crm_core::model::Group;
 
 const PRIMARY: &str = "primary";
@@ -86,6 +88,24 @@ impl World {
                 }
             }
         }
+        if !troubled {
+            self.choose_real_primary();
+        }
+    }
+
+    /// R49: the cluster takes the real primary for stale if it has missed its time as a standby, or
+    /// if an operator has chosen another one. The administrator then does what the status says.
+    fn choose_real_primary(&mut self) -> Option<()> {
+        let seat = self.roles.primary?;
+        let machine = &self.machines[seat];
+        let status = machine.daemon.as_ref()?.node.status(machine.clock.read(self.now));
+        let command = status.warning_details.into_iter().find_map(|warning| match warning {
+            Warning::StalePrimary { node, group, .. } if node == machine.id && status.quorum => {
+                Some(Command::Migrate { group: group?, to: Some(node) })
+            }
+            _ => None,
+        })?;
+        self.submit(seat, command).map(drop)
     }
 
     /// What this run of the daemon believes of its own role.

@@ -101,7 +101,8 @@ pub fn write_stored(stored: &Stored) -> Result<(u8, Vec<u8>), Error> {
 /// It is of a type that is never encoded.
 pub fn write_for_seal(record: &Record) -> Result<Vec<u8>, Error> {
     let config = ConfigText { digest: record.config.digest, text: "".into() };
-    let bare = Record { config, seal: Vec::new(), revisions: Vec::new(), ..record.clone() };
+    let (seal, revisions, primaries) = Default::default();
+    let bare = Record { config, seal, revisions, primaries, ..record.clone() };
     let mut writer = Writer::new(needs(&bare)?);
     bare.serialize(&mut writer)?;
     Ok(writer.into_bytes())

@@ -125,6 +125,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("CopyReport", "", 22, 5),
     ("CopyReport", "", 24, 7),
     ("CopyReport", "", 26, 8),
+    ("CopyReport", "", 27, 9),
     ("Stream", "", 8, 4),
     ("Stream", "", 10, 8),
     ("ManagedStatus", "", 6, 4),
@@ -161,6 +162,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Heartbeat", "", 22, 6),
     ("Heartbeat", "", 24, 7),
     ("Warning", "", 34, 7),
+    ("Warning", "", 35, 9),
     ("Report", "", 13, 6),
     ("Record", "", 20, 6),
     ("Command", "apply", 2, 6),
@@ -174,6 +176,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Stored", "", 7, 7),
     ("Record", "", 23, 7),
     ("Record", "", 26, 8),
+    ("Record", "", 27, 9),
     ("Handover", "", 2, 7),
     ("RolloutStatus", "", 4, 8),
     ("GroupStatus", "", 34, 8),
@@ -203,16 +206,16 @@ const INSTEAD: &[(&str, &str, u32)] = &[
     ("Word", "Third", 0),
 ];
 
-/// `Record::revisions`. An older node skips it and loses nothing that it needs, so it counts as
-/// version 3. Otherwise the first edit after an upgrade would prevent a downgrade.
-const SKIPPABLE: (&str, usize) = ("Record", 19);
+/// `Record::revisions` and `Record::primaries`. An older node skips them and loses nothing that it
+/// needs, so they count as version 3. Otherwise their first use would prevent a downgrade.
+const SKIPPABLE: [(&str, usize); 2] = [("Record", 19), ("Record", 27)];
 
 /// The version that a field or a kind came with.
 pub(super) fn since(of: &str, kind: &str, number: usize) -> u8 {
     if number < fixed(of, kind) {
         return crate::data::packet::MINOR_LOWEST;
     }
-    if (of, number) == SKIPPABLE {
+    if SKIPPABLE.contains(&(of, number)) {
         return FIRST_GROWING;
     }
     let is_it = |row: &&(&str, &str, usize, u8)| row.0 == of && row.1 == kind && row.2 <= number;

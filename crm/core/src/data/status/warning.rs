@@ -159,6 +159,19 @@ pub enum Warning {
     WitnessStoreAwaited { holder: Option<NodeId> },
     #[error("cluster.yaml on node {node} is outdated, because crmd could not rewrite it")]
     ConfigNotWritten { node: NodeId },
+    /// `group` follows the primary. `is_serving`: such groups have run on the node since before
+    /// the other promotion, and stay there.
+    #[error(
+        "node {node} is a stale primary of service {service}: {} has replaced it",
+        .promoted.as_ref().map_or("another node", NodeId::as_str)
+    )]
+    StalePrimary {
+        service: ServiceId,
+        node: NodeId,
+        promoted: Option<NodeId>,
+        group: Option<GroupId>,
+        is_serving: bool,
+    },
 }
 
 /// The commands that let the cluster continue without these nodes.

@@ -129,7 +129,7 @@ impl LocalGroups {
             return Some(Want::Stop);
         }
         if self.silence.taken.contains_key(&group.id) {
-            return Some(if self.holds_followed_role(group) { Want::Run } else { Want::Stop });
+            return Some(if self.may_follow(view, group) { Want::Run } else { Want::Stop });
         }
         (self.silence.is_in_doubt(view.env.now) && cluster.nodes.len() > 1).then_some(Want::Hold)
     }
@@ -304,7 +304,7 @@ impl LocalGroups {
         let liked = !group.only_preferred || group.prefer.contains(&view.env.id);
         // A takeover on silence moves no address to a node that lacks the followed role (I7).
         liked
-            && self.holds_followed_role(group)
+            && self.may_follow(view, group)
             && !self.has_external_fault(view, group)
             && !is_stale(view, group, record)
             && !operator_forbids(view.env, id, record)

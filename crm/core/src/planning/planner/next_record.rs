@@ -47,6 +47,7 @@ pub(super) fn differs(current: &Record, next: &Record) -> bool {
         last_ran,
         guards,
         complete_copies,
+        primaries,
         // Compared below, without the parts that need no new record.
         ledgers: _,
         // These follow from the other fields and from the previous record.
@@ -78,5 +79,6 @@ pub(super) fn differs(current: &Record, next: &Record) -> bool {
         || current.last_ran != *last_ran
         || current.guards != *guards
         || current.complete_copies != *complete_copies
+        || current.primaries != *primaries
         || ledgers_differ(current, next)
 }

@@ -19,7 +19,9 @@ use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{Hold, Holds, Placement, apply_holds, place};
 use crate::planning::copies::{Kept, note_reported_copies};
-use crate::planning::databases::{note_chosen_positions, note_grants};
+use crate::planning::databases::{
+    carry_primaries, discount_stale_primaries, note_chosen_positions, note_grants,
+};
 use crate::planning::edits::{Delays, EditFailure, carry_over, forget_what_ended};
 use crate::planning::effect::Effect;
 use crate::planning::last_placement::{Inputs, LastPlacement};
@@ -73,6 +75,7 @@ impl Planner {
             let changed = carry_over(view, next, in_force, scene.cluster);
             self.instructions.note_edit(next.stamp, scene.cluster, &changed);
             self.failures.forget_retries(&changed);
+            carry_primaries(next, in_force, scene.cluster);
         } else {
             forget_what_ended(scene, current, next);
             if !current.intents.allows_the_same(&next.intents) {
@@ -80,9 +83,10 @@ impl Planner {
             }
         }
 
-        // Placement reads the stale marks and the failures.
+        // Placement reads the stale marks, the stale primaries and the failures.
         let wake_up = &mut self.wake_up;
         note_reported_copies(scene, next, out);
+        self.databases.observe_primaries(scene, next, wake_up);
         self.failures.update(scene, next, &self.instructions, &self.last, wake_up, out);
         let present = Scene { cluster: in_force, ..scene };
         if let Some(event) = self.runs.end_interrupted_reboot(present, next) {
@@ -108,6 +112,7 @@ impl Planner {
     ) -> Placed {
         let Survey { nodes, to_reboot, .. } = survey;
         let mut inputs = self.inputs(scene, readiness, next, survey);
+        discount_stale_primaries(next, &mut inputs.roles);
 
         // The order of the nodes' first answers must not decide where a group starts. So placement
         // assumes that each will be a yes, and no grant is given before it has come (R22).

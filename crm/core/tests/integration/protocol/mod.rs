@@ -50,6 +50,7 @@ mod service_restart;
 pub(crate) mod short_configs;
 mod sole_voter;
 mod stale_copies;
+mod stale_primary;
 mod survivor;
 mod tie_wait;
 mod unreadable_config;
