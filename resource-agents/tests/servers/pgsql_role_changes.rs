@@ -167,6 +167,15 @@ fn a_logical_slot_survives_two_changes_of_roles_or_is_warned_of() {
             "{found}"
         );
         assert!(attribute(&node("a", "a").run("status").ok(), "warning").contains("plain"));
+        let slots = |name, primary| {
+            let lines = node(name, primary).run("status").ok().lines;
+            lines
+                .iter()
+                .find_map(|it| Some(it.strip_prefix("attribute logical_slots ")?.to_owned()))
+        };
+        assert_eq!(slots("a", "a"), None, "no consumer has used it");
+        pair.sql("a", "SELECT count(*) FROM pg_logical_slot_get_changes('plain', NULL, NULL)");
+        assert_eq!(slots("a", "a").as_deref(), Some("plain"));
         assert_eq!(found.contains("set: sync_replication_slots = on"), version() >= 17, "{found}");
         if version() < 17 {
             return;
@@ -196,6 +205,7 @@ fn a_logical_slot_survives_two_changes_of_roles_or_is_warned_of() {
                 pair.sql(standby, "SELECT synced AND NOT temporary FROM pg_replication_slots")
                     == "t"
             });
+            assert_eq!(slots(standby, primary).as_deref(), Some("cdc"));
             pair.sql(primary, &format!("INSERT INTO t VALUES ({row})"));
             node(primary, primary).run("demote").ok();
             node(standby, standby).run("promote").ok();

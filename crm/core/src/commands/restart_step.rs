@@ -73,6 +73,8 @@ impl Step<'_> {
             }
             RestartMethod::Switchover(to) => {
                 self.check_primary()?;
+                let Progress { view, local, .. } = self.progress;
+                local.move_loss(view, &group, to).map_or(Ok(()), |loss| Err(Halt::Waits(loss)))?;
                 return Ok(Command::Migrate { group, to: Some(to.clone()) });
             }
             RestartMethod::InPlace => {

@@ -10,6 +10,17 @@ impl LocalGroups {
     /// The loss of a move from the group's owner to `to`, as a clause.
     pub(crate) fn move_loss(&self, view: View<'_>, group: &GroupId, to: &NodeId) -> Option<String> {
         let owner = view.record()?.owner(group).filter(|owner| *owner != to)?;
+        if let Some(service) = view.env.config.as_ref()?.managed_by(group) {
+            let copy = |node| self.copy_on(view, service, node);
+            let slots = copy(owner)?.slots_missing_on(copy(to)).join(", ");
+            return (!slots.is_empty()).then(|| {
+                format!(
+                    "a change of roles would drop the logical slots {slots}, which are in use; \
+                     stop their consumers and drop them first"
+                )
+            });
+        }
+
         let finds_difference = |node: &NodeId, other: &NodeId| {
             self.data_of(view, node, group).is_some_and(|data| data.differing.contains(other))
         };

@@ -9,7 +9,8 @@ use super::queries::client::{Answer, Connection};
 use super::queries::server_state::{Position, QUERY, ServerState, WRITE};
 use super::queries::session::Session;
 use super::replication::{
-    login_fault, other_slots, replica_report, restore_command, standby_limits, sync, tls,
+    logical_slots, login_fault, other_slots, replica_report, restore_command, standby_limits, sync,
+    tls,
 };
 use super::server::process_titles::{is_connecting, recovers};
 use super::server::servers::{self, Found};
@@ -141,6 +142,7 @@ fn tend_standby(session: &Session<'_>, facts: &ServerState) {
         return;
     }
     tls::report_expiry(session);
+    logical_slots::report_synced(session);
     let mut risks = other_slots::tend_standby(session, facts.primary.is_some());
     risks.extend(programs::check_for_service(session.instance).err().map(|failure| failure.reason));
     if !risks.is_empty() {
@@ -228,6 +230,7 @@ fn check_primary(
             warnings.extend(connection_limit_warning(&session));
             if is_managed(call) {
                 tls::report_expiry(&session);
+                logical_slots::report_in_use(&session);
             }
             if !instance.peers.is_empty() {
                 warnings.extend(slot_space::guard(&session));

@@ -5,6 +5,7 @@ mod debian;
 mod disks;
 mod failover;
 mod large;
+mod logical_slots;
 mod loss;
 mod operator;
 mod ordinary_days;

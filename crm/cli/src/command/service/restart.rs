@@ -5,6 +5,7 @@
 //!
 //! 1. The standbys, which get raised limits and keep lowered ones. If one fails with the settings, the primary is left alone.
 //! 2. The primary, by a switchover. With a lowered limit it restarts in place, because no standby could have that value yet.
+//!    It also does if the switchover would drop a logical slot that is in use.
 //! 3. The standbys again, if they have kept lowered limits.
 
 use super::progress::POLL_INTERVAL;
@@ -172,7 +173,12 @@ fn plan(
     if !only_pending || !of(primary).pending_restart.is_empty() {
         // Clients would not get the new value from a standby that overrides it.
         let pending = &of(primary).pending_restart;
+        let keeps_slots = |node: &&NodeId| {
+            let own = seen.copies.get(primary);
+            own.is_none_or(|it| it.slots_missing_on(seen.copies.get(*node)).is_empty())
+        };
         let successor = standbys()
+            .filter(keeps_slots)
             .filter(|node| !of(node).overridden.keys().any(|name| pending.contains(name)))
             .find(|node| may_switch && lowered.is_empty() && can_take_over(seen, node));
         steps.push(match successor {
@@ -238,6 +244,15 @@ mod tests {
         let mut alone = pair(&["up"], &[]);
         alone.copies.remove(&b());
         assert_eq!(steps(&alone), [InPlace.on(&a())]);
+    }
+
+    #[test]
+    fn a_primary_restarts_in_place_if_a_switchover_would_drop_a_logical_slot() {
+        let (a, b, mut seen) = (NodeId::new("a"), NodeId::new("b"), pair(&["up"], &[]));
+        for (node, expected) in [(&a, InPlace), (&b, Switchover(b.clone()))] {
+            seen.copies.get_mut(node).unwrap().logical_slots.push("cdc".to_owned());
+            assert_eq!(plan(&seen, &a, true, true).last(), Some(&expected.on(&a)));
+        }
     }
 
     #[test]

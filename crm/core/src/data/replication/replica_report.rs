@@ -120,6 +120,8 @@ pub struct CopyReport {
     pub republished: Option<String>,
     /// The server's certificate that expires first, if that is soon.
     pub certificate: Option<ExpiringCertificate>,
+    /// The logical replication slots: those in use on a primary, and a standby's copies.
+    pub logical_slots: Vec<String>,
 }
 
 /// The primary's report about one standby.
@@ -173,6 +175,7 @@ impl CopyReport {
         };
         let warnings = ["degraded", "query", "wrong_replica", "warning"];
         let warning = warnings.into_iter().find_map(text).map(str::to_owned);
+        let slots = text("logical_slots").unwrap_or_default().split_whitespace();
         CopyReport {
             under,
             server,
@@ -197,6 +200,7 @@ impl CopyReport {
             republished: text("republished").filter(|it| it.len() <= PUBLISHED_MAX).map(Into::into),
             certificate: text(certificate::ATTRIBUTE).and_then(ExpiringCertificate::parse),
             settings: SettingsReport::read(&result.attributes),
+            logical_slots: slots.map(str::to_owned).collect(),
             ..CopyReport::default()
         }
     }
@@ -206,6 +210,14 @@ impl CopyReport {
     #[must_use]
     pub fn can_be_renewed(&self) -> bool {
         self.score.is_none() || self.renewed.is_some()
+    }
+
+    /// The slots in use on this primary that would be lost if that standby took over.
+    #[must_use]
+    pub fn slots_missing_on(&self, standby: Option<&CopyReport>) -> Vec<&str> {
+        let is_kept = |slot: &String| standby.is_some_and(|it| it.logical_slots.contains(slot));
+        let in_use = self.logical_slots.iter().filter(|_| self.server == Server::Primary);
+        in_use.filter(|slot| !is_kept(slot)).map(String::as_str).collect()
     }
 
     /// How far its log reaches.

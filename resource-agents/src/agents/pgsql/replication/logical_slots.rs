@@ -5,6 +5,8 @@ use crate::agents::pgsql::queries::session::Session;
 use crate::agents::pgsql::server::config_files::Config;
 use crate::agents::pgsql::server::{launch, settings};
 use crate::contract::Outcome;
+use crate::shared::state_files;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// An SQL expression for the names of the logical slots that a change of roles would lose; null if there are none.
 /// Older versions have neither the column nor the setting.
@@ -25,6 +27,65 @@ pub(crate) fn warning(slots: &str) -> Option<String> {
              `failover = true` and `sync_replication_slots = on`"
         )
     })
+}
+
+/// A slot counts as abandoned after this long without a consumer. A daily batch job is one too.
+const ABANDONED_AFTER: Duration = Duration::from_hours(25);
+const ATTRIBUTE: &str = "logical_slots";
+/// The slots from which a consumer could go on.
+const USABLE: &str = "FROM pg_replication_slots s WHERE slot_type = 'logical' AND NOT temporary \
+    AND wal_status IS DISTINCT FROM 'lost' AND to_jsonb(s)->>'invalidation_reason' IS NULL";
+
+/// On a standby: reports the slots that it would have after a promotion.
+pub(crate) fn report_synced(session: &Session<'_>) {
+    let query = format!("SELECT slot_name {USABLE} AND to_jsonb(s)->>'synced' = 'true'");
+    report(session, session.ask(&[query]).unwrap_or_default().lines());
+}
+
+/// On a primary: reports the slots that are in use. A consumer that polls is hardly ever connected,
+/// so each slot's position is remembered. While the server does not answer, the last list stands.
+pub(crate) fn report_in_use(session: &Session<'_>) {
+    let Ok(file) = state_files::path(&session.call.context, "logical-slots") else { return };
+    let before = state_files::load(&file).ok().flatten().unwrap_or_default();
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let query = format!("SELECT slot_name, confirmed_flush_lsn, active {USABLE}");
+    let after = session.ask(&[query]).map_or(before.clone(), |rows| last_uses(&before, &rows, now));
+    if after != before {
+        // A full `/run` is no fault of the server, and the readiness checks report it.
+        let _ = state_files::store(&file, &after);
+    }
+    report(session, in_use(&after, now));
+}
+
+fn report<'a>(session: &Session<'_>, names: impl Iterator<Item = &'a str>) {
+    let names = Vec::from_iter(names).join(" ");
+    if !names.is_empty() {
+        session.call.channel.attribute(ATTRIBUTE, names);
+    }
+}
+
+fn fields(lines: &str) -> impl Iterator<Item = [&str; 3]> {
+    lines.lines().filter_map(|line| Vec::from_iter(line.split('|')).try_into().ok())
+}
+
+/// Makes lines `NAME|POSITION|SECONDS` from the earlier ones, and rows `NAME|POSITION|ACTIVE`.
+fn last_uses(before: &str, rows: &str, now: u64) -> String {
+    let line = |[name, position, active]: [&str; 3]| {
+        let used = match fields(before).find(|[known, ..]| *known == name) {
+            _ if active == "t" => now,
+            Some([_, earlier, _]) if earlier != position => now,
+            Some([.., used]) => used.parse().unwrap_or(0),
+            None => 0,
+        };
+        format!("{name}|{position}|{used}")
+    };
+    Vec::from_iter(fields(rows).map(line)).join("\n")
+}
+
+fn in_use(last_uses: &str, now: u64) -> impl Iterator<Item = &str> {
+    let oldest = now.saturating_sub(ABANDONED_AFTER.as_secs());
+    let is_recent = move |used: &str| used.parse().is_ok_and(|used: u64| used > oldest);
+    fields(last_uses).filter(move |[.., used]| is_recent(used)).map(|[name, ..]| name)
 }
 
 /// SQL for a standby: drops the slots that are left from its time as a primary. They would block the copies of the same name.
@@ -54,3 +115,19 @@ pub(crate) fn changed_list(config: &Config, ours: impl Iterator<Item = String>) 
 }
 
 pub(crate) const AWAITED_SLOTS: &str = "synchronized_standby_slots";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slot_is_in_use_for_a_day_after_a_consumer_was_connected_or_has_advanced_it() {
+        let (begin, day) = (1_800_000_000, 86_400);
+        let first = last_uses("", "idle|0/1|f\npolled|0/1|f\nstreamed|0/1|t", begin);
+        assert_eq!(Vec::from_iter(in_use(&first, begin)), ["streamed"]);
+        let next = last_uses(&first, "idle|0/1|f\npolled|0/2|f\nstreamed|0/1|f", begin + day);
+        assert_eq!(Vec::from_iter(in_use(&next, begin + day)), ["polled", "streamed"]);
+        assert_eq!(Vec::from_iter(in_use(&next, begin + 2 * day)), ["polled"]);
+        assert_eq!(last_uses(&next, "", begin + day), "");
+    }
+}

@@ -8,7 +8,7 @@ pub(super) const MANAGER: Manager = Manager {
     addresses: ONE_ADDRESS,
     found: |pair, boards| found(pair, &pair.configuration(&boards.fencing_yaml(), &[])),
     wait_whole: |pair| pair.wait_for_standby().0,
-    switch_to: |pair, node| drop(pair.lab.node(node).crm(&["migrate", "pg", node])),
+    switch_to: |pair, node| drop(pair.lab.node(node).crm(&["migrate", "pg", node, "--force"])),
     boot: Pair::boot,
 };
 
