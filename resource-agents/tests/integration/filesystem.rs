@@ -176,6 +176,16 @@ fn already_mounted_is_success_for_the_same_and_an_error_for_another_device() {
     });
 }
 
+/// A process that has only a Unix socket at this path.
+fn listening_user(path: &Path) -> User {
+    let program = "import os, socket, sys; s = socket.socket(socket.AF_UNIX); s.bind(sys.argv[1]); \
+                   s.set_inheritable(True); os.execvp('sleep', ['sleep', '600'])";
+    let command = format!("exec python3 -c \"{program}\" '{}'", path.display());
+    let user = User::new(&command, Path::new("/"));
+    wait_for("the socket", || path.exists());
+    user
+}
+
 #[test]
 fn every_kind_of_user_is_found_and_ended() {
     isolated(|directory| {
@@ -197,6 +207,7 @@ fn every_kind_of_user_is_found_and_ended() {
             ("fd", User::new(&format!("exec sleep 600 3< {file}"), Path::new("/"))),
             ("exe", User::new(&format!("exec {}/sleep 600", at.display()), Path::new("/"))),
             ("map", User::new(&format!("LD_PRELOAD={file_mapped} exec sleep 600"), Path::new("/"))),
+            ("socket", listening_user(&at.join("a socket"))),
         ];
         let maps = |user: &User| {
             fs::read_to_string(format!("/proc/{}/maps", user.0.id()))
@@ -244,6 +255,7 @@ fn only_users_of_this_mount_are_ended() {
         let reader = format!("exec sleep 600 3< {}/file", source.display());
         let mut reader = User::new(&reader, Path::new("/"));
         wait_until_asleep(reader.0.id());
+        let mut listener = listening_user(&source.join("socket"));
         let mut above = User::sleeping(&parent);
         let mut root = User::sleeping(Path::new("/"));
         data.run("status").ok();
@@ -252,12 +264,13 @@ fn only_users_of_this_mount_are_ended() {
         for (name, user) in [
             ("beside", &mut beside),
             ("reader", &mut reader),
+            ("listener", &mut listener),
             ("above", &mut above),
             ("root", &mut root),
         ] {
             assert!(user.lives(), "{name} was hit");
         }
-        drop((beside, reader, above));
+        drop((beside, reader, listener, above));
         tool(&format!("umount {}", parent.display()));
     });
 }

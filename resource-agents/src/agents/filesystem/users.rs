@@ -19,13 +19,34 @@ use crate::shared::syscall::{self, Location};
 pub(super) fn find(mounts: &[&Mount]) -> Result<Vec<i32>, Failure> {
     let own = namespace("self");
     let mut copies: SortedMap<PathBuf, Vec<Mount>> = SortedMap::new();
+    let sockets = sockets_on(mounts);
     all(|pid| match namespace(&pid.to_string()).filter(|theirs| Some(theirs) != own.as_ref()) {
+        _ if holds_any(pid, &sockets) => true,
         None => uses(pid, mounts),
         Some(theirs) => {
             let copies = copies.entry(theirs).or_insert_with(|| copies_in(pid, mounts));
             !copies.is_empty() && uses(pid, &copies.iter().collect::<Vec<_>>())
         }
     })
+}
+
+/// The Unix sockets that are bound to a path on these mounts, named as `/proc/PID/fd` names them.
+/// Such a socket keeps its mount busy, although its descriptor belongs to no mount.
+fn sockets_on(mounts: &[&Mount]) -> Vec<PathBuf> {
+    const INODE_COLUMN: usize = 6;
+    let table = procfs::read("/proc/self/net/unix").unwrap_or_default();
+    let sockets = table.lines().filter_map(|line| {
+        let (columns, path) = line.split_at(line.find(" /")? + 1);
+        let inode = columns.split_ascii_whitespace().nth(INODE_COLUMN)?;
+        lies_within(Path::new(path), mounts).then(|| format!("socket:[{inode}]").into())
+    });
+    sockets.collect()
+}
+
+fn holds_any(pid: i32, sockets: &[PathBuf]) -> bool {
+    !sockets.is_empty()
+        && entries(&directory(pid).join("fd"))
+            .any(|descriptor| procfs::link(descriptor).is_ok_and(|it| sockets.contains(&it)))
 }
 
 fn copies_in(pid: i32, mounts: &[&Mount]) -> Vec<Mount> {
