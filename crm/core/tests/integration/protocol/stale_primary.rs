@@ -73,7 +73,7 @@ fn migrate(to: Option<&str>) -> Command {
 }
 
 #[test]
-fn the_address_waits_for_the_real_primary_until_the_stale_one_has_been_a_standby() {
+fn r49_the_address_waits_for_the_real_primary_until_the_stale_one_has_been_a_standby() {
     for head in ["device a b", "device a b c", "stateless a b"] {
         let mut lab = after_a_failover(head);
         assert_eq!(stale_nodes(&lab), ["a"], "{head}");
@@ -95,7 +95,7 @@ fn the_address_waits_for_the_real_primary_until_the_stale_one_has_been_a_standby
 }
 
 #[test]
-fn the_mark_outlasts_restarts_of_all_machines_and_a_new_name_of_the_service() {
+fn r49_the_mark_outlasts_restarts_of_all_machines_and_a_new_name_of_the_service() {
     let mut lab = after_a_failover("device a b");
     ["a", "b"].iter().for_each(|node| lab.crash(&(*node).into()));
     ["a", "b"].iter().for_each(|node| lab.boot(&(*node).into()));
@@ -111,7 +111,7 @@ fn the_mark_outlasts_restarts_of_all_machines_and_a_new_name_of_the_service() {
 }
 
 #[test]
-fn only_a_migration_that_names_the_stale_node_chooses_it_and_previews_agree() {
+fn r49_only_a_migration_that_names_the_stale_node_chooses_it_and_previews_agree() {
     for real in ["b=primary", "b=-"] {
         let mut lab = after_a_failover("device a b c");
         tell(&mut lab, "db", real);
@@ -137,7 +137,7 @@ fn only_a_migration_that_names_the_stale_node_chooses_it_and_previews_agree() {
 }
 
 #[test]
-fn switchovers_need_no_command_even_if_they_are_not_seen_in_full() {
+fn r49_switchovers_need_no_command_even_if_they_are_not_seen_in_full() {
     let whole = ["a=standby b=primary", "b=standby a=primary", "a=- b=primary"];
     let without_standbys = ["a=- b=primary", "b=- a=primary", "a=- b=primary"];
     let standby_unseen = ["a=standby b=primary", "b=- a=primary", "a=standby b=-"];
@@ -161,7 +161,7 @@ fn switchovers_need_no_command_even_if_they_are_not_seen_in_full() {
 }
 
 #[test]
-fn a_replaced_primary_keeps_its_clients_until_it_stops() {
+fn r49_a_replaced_primary_keeps_its_clients_until_it_stops() {
     let mut lab = served_by_a("device a b", "a=primary b=standby");
     step(&mut lab, "b=primary", &["a"]);
     // That promotion was a mistake.
@@ -177,7 +177,7 @@ fn a_replaced_primary_keeps_its_clients_until_it_stops() {
 }
 
 #[test]
-fn a_promotion_without_a_quorum_counts_when_the_quorum_returns() {
+fn r49_a_promotion_without_a_quorum_counts_when_the_quorum_returns() {
     for real in ["b=primary", "b=primary+", "b=-+"] {
         let mut lab = served_by_a("none a b", "a=primary b=standby");
         lab.crash(&"a".into());
@@ -193,7 +193,7 @@ fn a_promotion_without_a_quorum_counts_when_the_quorum_returns() {
 }
 
 #[test]
-fn a_second_primary_that_was_never_a_standby_is_stale_once_the_dispute_has_lasted() {
+fn r49_a_second_primary_that_was_never_a_standby_is_stale_once_the_dispute_has_lasted() {
     let mut lab = served_by_a("device a b", "a=primary b=-");
     tell(&mut lab, "db", "b=primary");
     lab.run(Span::secs(30));
@@ -202,7 +202,7 @@ fn a_second_primary_that_was_never_a_standby_is_stale_once_the_dispute_has_laste
 }
 
 #[test]
-fn two_primaries_at_the_first_start_wait_until_one_is_left() {
+fn r49_two_primaries_at_the_first_start_wait_until_one_is_left() {
     let mut lab = Lab::new(&format!("device a b | {WRITER}"));
     step(&mut lab, "a=primary b=primary", &[]);
     step(&mut lab, "a=-", &["b"]);
