@@ -12,6 +12,17 @@ use crm_core::data::readiness::{
 };
 use tokio::sync::oneshot;
 
+/// A node runs groups with a full state directory, whose space is reserved, or without one link.
+fn blocks_start(context: &CallContext, fault: &ReadinessFault) -> bool {
+    match fault {
+        ReadinessFault::NotWritable { directory, .. } => {
+            context.paths.agent_state_dir.starts_with(directory)
+        }
+        ReadinessFault::LinkAddressMissing { .. } => false,
+        _ => true,
+    }
+}
+
 /// Returns `None` after a cancellation.
 pub(crate) async fn carry_out(
     context: &CallContext,
@@ -31,7 +42,9 @@ pub(crate) async fn carry_out(
         () = cancellation(cancelled) => return None,
         fault = setup_fault(order) => fault,
     });
-    findings.faults.extend_from_slice(&order.known_faults);
+    findings
+        .faults
+        .extend(order.known_faults.iter().filter(|it| blocks_start(context, it)).cloned());
     for (resource, check) in &order.health_checks {
         let subject = CheckSubject::Resource { group: group.clone(), resource: resource.clone() };
         let health = crate::checks::try_once(context, subject, check, cancelled).await?;
