@@ -210,6 +210,32 @@ fn a_server_starts_from_its_newest_files_and_logs_its_first_write() {
     });
 }
 
+/// `cp -r` makes a leftover log look newer than the snapshot.
+#[test]
+#[ignore = "needs Redis: tests/run namespaces"]
+fn the_configuration_chooses_between_files_whose_times_are_those_of_a_copy() {
+    isolated(|directory| {
+        for (settings, records) in [("", 100), ("appendonly yes", 10)] {
+            let node = Node::new(directory, "a", settings);
+            node.by_hand("--appendonly yes", || node.add(1, 10));
+            // Snapshots are told apart by their second.
+            let now = || node.script("date +%s");
+            let second_of_log = now();
+            wait_for("the next second", || now() != second_of_log);
+            node.by_hand("--appendonly no", || {
+                node.add(1, 100);
+                node.script("ask save");
+            });
+            node.script("mv appendonlydir ../old; cp -r ../old appendonlydir");
+
+            node.serve();
+            assert_eq!(node.records(), records, "{settings}");
+            assert!(node.has_kept(if records == 100 { "rec-10" } else { "rec-100" }));
+            node.stop();
+        }
+    });
+}
+
 #[test]
 #[ignore = "needs Redis: tests/run namespaces"]
 fn a_stopped_server_can_run_without_the_agent_or_get_a_backup() {

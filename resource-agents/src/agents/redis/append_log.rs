@@ -52,7 +52,8 @@ pub(super) fn prepare(server: &Server<'_>, files: &DataFiles) -> io::Result<Sour
     let included = included(files);
     if files.has_log() && !supersedes_log(snapshot, files, included) {
         if !((may_continue || is_cache) && is_snapshot_complete(files)) {
-            if included.is_none() && !files.is_log_configured && !snapshot.is_empty {
+            let may_be_newer = !files.is_log_configured || files.has_log_times_of_a_copy(snapshot);
+            if included.is_none() && may_be_newer && !snapshot.is_empty {
                 old_files::keep(call, files, &[files.snapshot_file()])?;
                 files.set_note(INCLUDED, &snapshot.second.to_string())?;
             }
@@ -105,6 +106,10 @@ fn supersedes_log(snapshot: Snapshot, files: &DataFiles, included: Option<u64>) 
         // A server that was started with the wrong setting leaves an empty file.
         None if !snapshot.is_empty && !files.log_has_data() => true,
         None if snapshot.is_empty && files.is_log_configured => false,
+        // The times show nothing, so the server loads what it would load without the agent.
+        None if !snapshot.is_empty && files.has_log_times_of_a_copy(snapshot) => {
+            !files.is_log_configured
+        }
         _ => Some(snapshot.begun) > files.log_written(),
     }
 }

@@ -84,7 +84,8 @@ impl DataFiles {
         };
         let all = fs::read_dir(self.directory.join(&self.log_directory)).into_iter().flatten();
         let own = all.flatten().filter(|it| is_own(&it.file_name().to_string_lossy()));
-        own.map(|it| it.path()).chain([self.single_log()]).filter(|it| it.exists()).collect()
+        let parts = own.map(|entry| entry.path()).chain([self.single_log()]);
+        parts.filter(|part| part.exists()).collect()
     }
 
     /// The manifest comes first, because a server ignores the other files without it.
@@ -103,6 +104,20 @@ impl DataFiles {
 
     pub(super) fn log_written(&self) -> Option<SystemTime> {
         self.log_parts().iter().filter_map(|it| it.metadata().ok()?.modified().ok()).max()
+    }
+
+    /// Whether a log that was begun before the snapshot has got later times by being copied.
+    pub(super) fn has_log_times_of_a_copy(&self, snapshot: Snapshot) -> bool {
+        self.log_parts().iter().any(|part| {
+            let (Some(base), Ok(metadata)) = (Snapshot::read(part), part.metadata()) else {
+                return false;
+            };
+            // A copy that keeps the times is created after its last change.
+            let (modified, created) = (metadata.modified().ok(), metadata.created().ok());
+            base.second < snapshot.second
+                && created.or(modified) > Some(snapshot.begun)
+                && modified >= created
+        })
     }
 
     pub(super) fn log_has_data(&self) -> bool {
