@@ -6,7 +6,7 @@ use super::primary_report::note_primary_report;
 use super::{CopyReports, Replicas, Situations};
 use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
-use crate::data::replication::{Ledger, Progress, SOME_DATA, Server};
+use crate::data::replication::{Data, Ledger, Progress, SOME_DATA, Server};
 use crate::data::status::event::{Event, EventData};
 use crate::model::{Cluster, Service};
 use crate::outbox::Outbox;
@@ -72,6 +72,7 @@ pub(crate) fn elect_primaries(
             notices.extend(check_chosen_position(next, service, &copies));
             notices.extend(check_data_positions(next, service, &copies, nodes));
         }
+        unmark_only_primary(next, service, &copies);
         let reported = note_primary_report(next, service, &copies, nodes, lagging, upgraded);
         if reported.is_some() {
             unmark_standbys(next, service);
@@ -181,6 +182,23 @@ fn note_rollback(
         found: rollback.found.to_string(),
         expected: rollback.expected.to_string(),
     })
+}
+
+/// R20: the recorded primary is no longer in doubt when every other copy is back and shows that it
+/// was never promoted. Only a copy with timelines can show that.
+fn unmark_only_primary(next: &mut Record, service: &Service, copies: &CopyReports<'_>) {
+    let Some(primary) = next.ledgers.get(&service.id).map(|it| it.primary.clone()) else { return };
+    let group = service.group_id();
+    let copy_on = |node: &NodeId| copies.get(node).copied().flatten();
+    let Some(timeline) = copy_on(&primary).and_then(|copy| copy.timeline) else { return };
+    let is_standby = |node: &NodeId| {
+        let standby = copy_on(node).filter(|copy| copy.data == Data::Standby);
+        standby.and_then(|copy| copy.timeline).is_some_and(|theirs| theirs <= timeline)
+    };
+    let is_in_doubt = next.is_stale(&group, &primary) && !next.is_surely_stale(&group, &primary);
+    if is_in_doubt && service.nodes.iter().filter(|node| **node != primary).all(is_standby) {
+        next.unmark(&group, &primary);
+    }
 }
 
 /// R20: once a primary without a mark serves, its ledger shows which standbys may take over.

@@ -4,6 +4,8 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{ask, once, settled};
 use crate::protocol::managed_services::served;
 use crm_core::data::command::{Command, ServiceStep};
+use crm_core::data::record::Stored;
+use crm_core::types::id::StoreId;
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 
@@ -162,4 +164,27 @@ fn r20_the_wait_ends_when_the_primary_comes_back() {
     lab.crash(&"a".into());
     lab.run(Span::secs(30));
     assert_eq!(writers(&lab), ["b"], "{:#?}", lab.log);
+}
+
+#[test]
+fn r20_the_wait_of_a_primary_ends_when_the_other_copy_returns_as_a_standby() {
+    for was_promoted in [false, true] {
+        let mut lab = serving("a b c", DATABASE);
+        lab.crash(&"a".into());
+        lab.run(Span::secs(if was_promoted { 30 } else { 0 }));
+        ["b", "c"].iter().for_each(|node| lab.crash(&(*node).into()));
+        boot(&mut lab, "a");
+        override_quorum(&mut lab, "a", &["b", "c"]);
+        assert_eq!(writers(&lab), [""; 0], "{:#?}", lab.log);
+
+        // An operator joins the diverged node again, and leaves its database as it is.
+        if was_promoted {
+            lab.contact = Some("a".into());
+            lab.machines.get_mut(&"b".into()).expect("a machine").disk = Stored::new(StoreId(77));
+        }
+        boot(&mut lab, "b");
+        lab.run(Span::secs(30));
+        assert_eq!(lab.status("b").coordinator, Some("a".into()), "{:#?}", lab.log);
+        assert_eq!(writers(&lab), Vec::from_iter((!was_promoted).then_some("a")), "{:#?}", lab.log);
+    }
 }
