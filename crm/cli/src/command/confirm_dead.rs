@@ -113,10 +113,8 @@ fn override_risks(status: &Status) -> String {
     let silent = Vec::from_iter(silent.map(|node| node.id.as_str())).join(", ");
     format!(
         "This overrides the quorum. The silent nodes may have gone on without this side, so a \
-         managed database or volume\n\
-         that is not served here now waits for a second command. An observed service does not, \
-         so check its role.\n\
-         These must stay off: {silent}.\n\
+         database or volume\n\
+         that is not served here now waits for a second command. These must stay off: {silent}.\n\
          Switch them on later one at a time, and only while they can reach this node. Together they could start everything a second time."
     )
 }

@@ -8,11 +8,13 @@
 //! as the former, or every power cut would need a second command.
 
 use super::{Consensus, View};
+use crate::data::primary_history::Standing;
 use crate::data::record::Record;
 use crate::data::replication::{Standby, SyncState};
 use crate::data::stale_mark::MarkKind;
 use crate::data::status::event::list;
 use crate::model::{Cluster, Fencing, Group, SyncMode};
+use crate::placement::primary_followers;
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedSet;
 use crm_metadata::ClaimKind;
@@ -70,6 +72,32 @@ impl View<'_> {
                 forget_sync_state(first, &cluster, &group.id, node);
             }
         }
+        self.mark_observed_primaries(&cluster, first, dead);
+    }
+
+    /// R49: a dead node may have been promoted, so a survivor's claim to be the primary counts only
+    /// if it has served all along, or has been a standby.
+    fn mark_observed_primaries(
+        self,
+        cluster: &Cluster,
+        first: &mut Record,
+        dead: &SortedSet<NodeId>,
+    ) {
+        for service in
+            cluster.services.iter().filter(|it| dead.iter().any(|node| it.is_observed_on(node)))
+        {
+            let is_served =
+                primary_followers(cluster, &service.id).any(|group| self.is_served(first, group));
+            let Some(history) = first.primaries.get_mut(&service.id).filter(|_| !is_served) else {
+                continue;
+            };
+            for node in cluster.nodes.iter().map(|node| &node.id) {
+                let is_survivor = service.is_observed_on(node) && !dead.contains(node);
+                if is_survivor && history.of(node) != Some(Standing::Standby) {
+                    history.nodes.insert(node.clone(), Standing::Stale);
+                }
+            }
+        }
     }
 
     /// Whether a dead node has shown a newer record than the one that `first` continues.
@@ -80,14 +108,17 @@ impl View<'_> {
     }
 
     /// A group that a survivor still serves has had no other owner.
-    fn needs_consent(self, cluster: &Cluster, first: &Record, group: &Group) -> bool {
-        let is_served = first.owner(&group.id).is_some_and(|owner| {
+    fn is_served(self, first: &Record, group: &Group) -> bool {
+        first.owner(&group.id).is_some_and(|owner| {
             let peer = self.peers().get(owner).filter(|peer| peer.alive);
             match peer.and_then(|peer| peer.heartbeat.as_ref()) {
                 Some(beat) => beat.serving.contains(&group.id),
                 None => self.consensus.at_confirmation.served_here.contains(&group.id),
             }
-        });
+        })
+    }
+
+    fn needs_consent(self, cluster: &Cluster, first: &Record, group: &Group) -> bool {
         let has_copies = match cluster.managed_by(&group.id) {
             Some(service) => first.ledgers.contains_key(&service.id),
             // R24: with `unsafe_failover`, the configuration accepts an older copy.
@@ -99,7 +130,7 @@ impl View<'_> {
                 cluster.is_replicated(&data)
             }
         };
-        has_copies && !is_served
+        has_copies && !self.is_served(first, group)
     }
 }
 

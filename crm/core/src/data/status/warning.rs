@@ -162,8 +162,8 @@ pub enum Warning {
     /// `group` follows the primary. `is_serving`: such groups have run on the node since before
     /// the other promotion, and stay there.
     #[error(
-        "node {node} is a stale primary of service {service}: {} has replaced it",
-        .promoted.as_ref().map_or("another node", NodeId::as_str)
+        "node {node} is a stale primary of service {service}: {} replaced it",
+        .promoted.as_ref().map_or("another node may have".to_owned(), |it| format!("{it} has"))
     )]
     StalePrimary {
         service: ServiceId,

@@ -207,3 +207,40 @@ fn r49_two_primaries_at_the_first_start_wait_until_one_is_left() {
     step(&mut lab, "a=primary b=primary", &[]);
     step(&mut lab, "a=-", &["b"]);
 }
+
+#[test]
+fn r49_a_primary_in_a_minority_waits_for_a_migration_unless_it_has_served_all_along() {
+    for has_served in [true, false] {
+        let mut lab = served_by_a("device a b c", "a=primary b=standby c=standby");
+        if !has_served {
+            lab.crash(&"a".into());
+            lab.run(Span::secs(20));
+            step(&mut lab, "b=primary", &["b"]);
+        }
+        ["b", "c"].iter().for_each(|node| lab.crash(&(*node).into()));
+        if !has_served {
+            lab.boot(&"a".into());
+        }
+        tell(&mut lab, "db", "a=primary");
+        lab.run(Span::secs(10));
+        for (number, node) in (1..).zip(["b", "c"]) {
+            ask(&mut lab, "a", number, Command::OverrideQuorum { node: node.into() });
+            lab.run(Span::secs(1));
+        }
+
+        step(&mut lab, "", if has_served { &["a"] } else { &[] });
+        assert_eq!(stale_nodes(&lab).is_empty(), has_served);
+        ask(&mut lab, "a", 3, migrate(Some("a")));
+        step(&mut lab, "", &["a"]);
+    }
+}
+
+#[test]
+fn r49_a_primary_needs_no_migration_after_both_nodes_have_lost_power() {
+    let mut lab = served_by_a("device a b", "a=primary b=standby");
+    ["a", "b"].iter().for_each(|node| lab.crash(&(*node).into()));
+    lab.boot(&"a".into());
+    step(&mut lab, "a=primary", &[]);
+    ask(&mut lab, "a", 1, Command::ConfirmDead { node: "b".into() });
+    step(&mut lab, "", &["a"]);
+}
