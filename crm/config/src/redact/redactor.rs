@@ -129,7 +129,9 @@ impl Redactor {
 /// For each position, the shortest part that does not occur in another text by chance.
 fn fragments(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.char_indices().filter_map(|(at, _)| {
-        let part = |bytes| text.get(at..).filter(|it| it.len() >= bytes).map(|it| start(it, bytes));
+        let part = |bytes| {
+            text.get(at..).filter(|rest| rest.len() >= bytes).map(|rest| start(rest, bytes))
+        };
         let short = part(REMAINDER_BYTES_MIN).filter(|it| !is_plain(it));
         Some((at, short.or_else(|| part(PLAIN_REMAINDER_BYTES_MIN))?))
     })

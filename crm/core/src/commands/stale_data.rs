@@ -40,8 +40,8 @@ pub(super) fn mark_left_behind<'a>(
     record.stale_marks.iter().find_map(|(id, nodes)| {
         let old = before.group(id).filter(|_| before.managed_by(id).is_none())?;
         let keeps_mark = |disk: &Resource| {
-            let mut heirs = after.groups.iter().filter(|it| it.id == *id || disk.has_copies());
-            heirs.any(|group| has(group, disk))
+            let mut successors = after.groups.iter().filter(|it| it.id == *id || disk.has_copies());
+            successors.any(|group| has(group, disk))
         };
         let mut disks = old.resources.iter().filter(|it| it.is_mirrored()).peekable();
         if disks.peek().is_some() && disks.all(keeps_mark) {

@@ -40,9 +40,9 @@ impl SafeSettings {
         let waits_for_data =
             has_handler && tools.is_8_4() && conf::waits_for_data(resource) != Some(false);
         SafeSettings {
-            fencing: resource
-                .between_copies()
-                .all(|it| fencing_policy(resource, it).is_some_and(|it| it.value == SAFE_POLICY)),
+            fencing: resource.between_copies().all(|it| {
+                fencing_policy(resource, it).is_some_and(|policy| policy.value == SAFE_POLICY)
+            }),
             protocol: resource
                 .between_nodes()
                 .filter_map(|it| it.find("net", "protocol"))

@@ -52,7 +52,10 @@ impl Executor {
                 && !(it.all_stopped_from(0) || it.is_stuck() || it.maintenance)
         });
         let is_new = |it: &&GroupState| it.resources.iter().any(|new| !new.may_have_run);
-        services().filter(|it| is_stopping && is_new(it)).map(|it| &it.id).collect()
+        services()
+            .filter(|service| is_stopping && is_new(service))
+            .map(|service| &service.id)
+            .collect()
     }
 
     /// The resources that may run here, by the definitions that they were started with.
