@@ -3,7 +3,7 @@
 use crm_collections::SortedMap;
 
 use super::instance::{Instance, Role};
-use crate::agents::Agent;
+use crate::agents::{Agent, drbd};
 use crate::contract::deadline::Pause;
 use crate::contract::{Action, Call, Failure, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
@@ -44,9 +44,21 @@ impl Agent for Promotable {
         match call.action {
             Action::Start => service.start(),
             Action::Stop => service.stop(),
-            Action::Status => service.status(),
+            Action::Status => {
+                report_drbd_settings(call);
+                service.status()
+            }
             Action::Validate | Action::MetaData => service.instance.act("validate-all"),
         }
+    }
+}
+
+/// LINBIT's agent does not tell whether its resource can lose writes, so its file is read here.
+fn report_drbd_settings(call: &Call) {
+    // `call.parameters` has only the parameters that our own meta-data declare.
+    let resource = std::env::var("CRM_DRBD_RESOURCE").ok();
+    if let Some(writes_alone) = resource.as_deref().and_then(drbd::writes_alone) {
+        call.channel.attribute("writes_alone", if writes_alone { "yes" } else { "no" });
     }
 }
 

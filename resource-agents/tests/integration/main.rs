@@ -15,6 +15,7 @@ mod nfs;
 mod oracle;
 mod privileges;
 mod process;
+mod promotable;
 mod role;
 mod unkillable_processes;
 mod validate;

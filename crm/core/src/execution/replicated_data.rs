@@ -101,6 +101,12 @@ impl ResourceState {
 
     /// Reads the other attributes about the data from the result of a status check.
     pub(super) fn read_findings(&mut self, result: &OpResult) {
+        // A check that fails early says nothing about the settings.
+        if let Some(answer) =
+            result.attributes.get("writes_alone").filter(|_| self.spec.is_mirrored())
+        {
+            self.data.writes_alone = answer == "yes";
+        }
         if !self.spec.has_copies() {
             return;
         }
@@ -141,10 +147,6 @@ impl ResourceState {
             texts.flat_map(|text| text.split_whitespace().map(truncate_line)).collect()
         };
         (self.data.hosts, self.data.differing) = (hosts("copy_hosts"), hosts("differing"));
-        // A check that fails early says nothing about the settings.
-        if let Some(answer) = result.attributes.get("writes_alone") {
-            self.data.writes_alone = answer == "yes";
-        }
         self.data.settings =
             result.attributes.get(SAME_SETTINGS).map(|text| pairs(text)).unwrap_or_default();
     }
@@ -177,6 +179,10 @@ impl GroupState {
         }
     }
 
+    pub(super) fn writes_alone(&self) -> bool {
+        self.resources.iter().any(|it| it.data.writes_alone)
+    }
+
     /// Whether an agent names the node as the host of a copy. In a pair, the peer needs no name.
     pub(super) fn has_copy_on(&self, node: &NodeId, nodes: &[NodeId]) -> bool {
         let mut hosts =
@@ -191,14 +197,13 @@ impl GroupState {
         nodes: &[NodeId],
         candidates: impl Iterator<Item = NodeId>,
     ) -> DataReport {
-        let mut report = DataReport::default();
+        let mut report = DataReport { writes_alone: self.writes_alone(), ..DataReport::default() };
         for resource in &self.resources {
             let (id, data) = (&resource.spec.id, &resource.data);
             report.findings.extend(data.findings.iter().cloned());
             report.findings.extend(data.unknown_host(id, nodes));
             report.incomplete |= data.incomplete;
             report.awaits_peer |= data.awaits_peer;
-            report.writes_alone |= data.writes_alone;
             report.discard_commands.extend(data.discard_command.clone());
             report.resyncs.extend(data.resync.map(|resync| (id.clone(), resync)));
             if !data.settings.is_empty() {

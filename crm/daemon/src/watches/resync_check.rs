@@ -81,7 +81,9 @@ impl ResyncCheck {
 pub(crate) fn groups_to_check(node: &Node, own: &NodeId, now: Time) -> Vec<GroupId> {
     let needs_check = |group: &GroupStatus| {
         // The coordinator removes the mark if the agents report their peers (R33).
-        let is_reported = node.all_understand(DATA_REPORT_MINOR) && !group.data.is_empty();
+        // For LINBIT's agent, a node reports only that it would write alone.
+        let is_reported = node.all_understand(DATA_REPORT_MINOR)
+            && group.data.values().any(|data| !data.writes_alone || !data.peers.is_empty());
         let may_confirm = match group.stale_marks.contains_key(own) {
             true => !node.all_understand(OWNER_CONFIRMS_MINOR),
             false => group.owner.as_ref().is_none_or(|owner| owner == own),

@@ -11,6 +11,14 @@ pub(super) fn resource(name: &str) -> Option<conf::Resource> {
     resource_in(Path::new(DIRECTORY), loaded(), name)
 }
 
+/// Whether the resource's file lets a Primary acknowledge writes that its peer lacks. `None` if the
+/// file cannot be read.
+pub(crate) fn writes_alone(name: &str) -> Option<bool> {
+    let whole = read_file(&main_file())?;
+    let resource = whole.resources.iter().find(|resource| resource.name == name)?;
+    Some(!conf::missing_lines(resource, whole.running_era(&this_machine())).is_empty())
+}
+
 fn resource_in(directory: &Path, loaded: Option<Era>, name: &str) -> Option<conf::Resource> {
     let whole = read_file(&main_file_in(directory, loaded))?;
     whole.resources.into_iter().find(|resource| resource.name == name)

@@ -34,6 +34,7 @@ use std::time::Duration;
 use crm_drbd::{DrbdState, RecordWord};
 
 pub use config_check::judgement;
+pub(crate) use config_files::writes_alone;
 pub use config_files::{Files, main_file, missing_host, this_machine};
 pub use shutdown::disconnect_secondaries;
 

@@ -127,7 +127,7 @@ impl Executor {
                 continue;
             };
             // While an edit waits, a disk that it removes is still written.
-            if !spec.resources.iter().any(Resource::has_copies) && report.held_edit().is_none() {
+            if !spec.has_copies() && !group.writes_alone() && report.held_edit().is_none() {
                 continue;
             }
 

@@ -274,6 +274,8 @@ fn resource(word: &str, protection: &str) -> Resource {
         (name, [("check", "true".to_owned())].to_vec())
     } else if let Some(number) = name.strip_prefix("ip") {
         ("vip", [("address", format!("10.0.1.{number}"))].to_vec())
+    } else if name == "linbit" {
+        ("promotable", [("drbd_resource", "r0".to_owned())].to_vec())
     } else if options.is_empty() {
         ("vip", [("of", name.to_owned())].to_vec())
     } else if name.starts_with("ocf") {

@@ -372,6 +372,30 @@ fn r33_after_the_failure_of_an_owner_that_writes_alone_the_group_waits() {
 }
 
 #[test]
+fn r33_under_linbits_agent_only_the_failure_of_an_owner_that_writes_alone_needs_a_command() {
+    for (owner, standby) in ORDERS {
+        for (writes_alone, fails) in [("no", true), ("yes", false), ("yes", true)] {
+            let mut lab = Lab::new(&format!("device a b | db@{owner},{standby}:of=linbit,server"));
+            set(&mut lab, owner, "writes_alone", writes_alone);
+            lab.run(Span::secs(20));
+            match fails {
+                true => lab.crash(&owner.into()),
+                false => migrate(&mut lab, standby),
+            }
+
+            if fails && writes_alone == "yes" {
+                lab.run(Span::secs(60));
+                assert!(lab.holders("server").is_empty(), "{:#?}", lab.log);
+                let mark = lab.status(standby).groups[0].stale_marks.get(&standby.into()).cloned();
+                let (group, node) = ("db".into(), standby.into());
+                ask(&mut lab, standby, 1, Command::PromoteStale { group, node, mark });
+            }
+            until(&mut lab, |lab| lab.holders("server") == [standby]);
+        }
+    }
+}
+
+#[test]
 fn r33_an_owner_that_writes_alone_is_awaited_if_it_boots_before_it_is_fenced() {
     let mut lab = pair_without_handler("a", "b");
     set(&mut lab, "b", "awaits_peer", "yes");

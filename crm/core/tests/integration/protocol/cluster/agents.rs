@@ -79,6 +79,9 @@ impl Lab {
             _ => OpOutcome::NotRunning,
         };
         let mut result = OpResult::of(outcome);
+        if op.spec.id.as_str() == "linbit" {
+            result.attributes.extend(self.data_attributes.get(&name).cloned().unwrap_or_default());
+        }
         if op.spec.observe_everywhere {
             let word = match self.without_copy.contains(&name) {
                 _ if unplugged => "no no carrier",
