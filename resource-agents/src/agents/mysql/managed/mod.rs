@@ -15,6 +15,7 @@ mod new_copy;
 pub(crate) mod ocf_name;
 mod promote;
 mod queries;
+mod restored_data;
 mod semi_sync;
 mod server_options;
 mod server_state;
@@ -129,6 +130,9 @@ impl Database for Server<'_> {
         let Ok(side) = self.side() else { return Files::Usable };
         self.call.channel.attribute("renewed", side.renewed().as_deref().unwrap_or("never"));
         self.call.channel.attribute("lost", lost_writes::count(&side));
+        if restored_data::is_present(self, &side) && matches!(self.process(), Ok(None)) {
+            self.call.channel.attribute("data_position", restored_data::POSITION);
+        }
         match datadir::holds_a_database(&self.instance.datadir) {
             _ if new_copy::is_half_placed(&side) => Files::Incomplete,
             true => Files::Usable,

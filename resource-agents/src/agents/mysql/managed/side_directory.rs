@@ -18,7 +18,7 @@ use crate::supervised::user::User;
 
 pub(super) const NAME: &str = ".crm";
 /// The promotion that this copy follows. Earlier releases use this file too.
-const FOLLOWS: &str = "crm-primary";
+pub(super) const FOLLOWS: &str = "crm-primary";
 /// The own GTIDs that were checked, and the promotion that the copy followed at that time.
 const CHECKED: &str = "crm-checked";
 const RENEWED: &str = "crm-renewed";

@@ -9,7 +9,7 @@ use super::launch::{DETACHED, NOT_MARIADB, RUNS_EVENTS};
 use super::log_reset::LogMark;
 use super::server_state::{ACCESS_DENIED, LOG_UNAVAILABLE, ServerState};
 use super::side_directory::SideDirectory;
-use super::{Server, lost_writes, semi_sync, switchover};
+use super::{Server, lost_writes, restored_data, semi_sync, switchover};
 use crate::agents::mysql::planned_move;
 use crate::contract::deadline::Deadline;
 use crate::replicated::certificates::CertificateFiles;
@@ -42,7 +42,9 @@ pub(super) fn check(server: &Server<'_>, deadline: Deadline) -> Result<State, Qu
 
     let history = History::read(&state, &side);
     let promotion = promotion.filter(|_| call.context.other_primary().is_some());
-    if call.context.roles.primary.is_some() && state.is_mariadb() {
+    if restored_data::is_present(server, &side) {
+        call.channel.attribute("data_position", restored_data::POSITION);
+    } else if call.context.roles.primary.is_some() && state.is_mariadb() {
         // The replicas of a primary may have received what it logged before its promotion.
         let own = if call.context.is_primary() { history.own.clone() } else { Gtids::default() };
         let position =
