@@ -65,7 +65,8 @@ pub struct Ledger {
     /// record that noted it. The cause may be the primary's death, until it passes a later check.
     pub interrupted: SortedMap<NodeId, Stamp>,
     /// With `sync: off` or a score: where the log of a primary ends that was stopped on purpose.
-    /// Its successor must have all of it, also after the primary's node has left.
+    /// Its successor must have all of it, also after the primary's node has left. It is the start
+    /// of the log if the end is unknown.
     pub final_position: Option<LogPoint>,
     /// For each other node: the primary's data position in the last record in which that node's
     /// standby counted. Empty unless the agent reports data positions.
@@ -166,6 +167,11 @@ impl Ledger {
     pub fn lacks_final_writes(&self, copy: &CopyReport) -> bool {
         self.vacant.is_some_and(|vacant| copy.under >= vacant)
             && self.final_position.is_some_and(|end| copy.ends_before(&end))
+    }
+
+    /// R30: an operator may have restored the primary's data, so older ones are no sign of a crash.
+    pub(crate) fn allow_for_restore(&mut self) {
+        self.final_position.get_or_insert_default();
     }
 
     /// Whether a standby that no longer counts has yet to regain the data that it once had.

@@ -8,7 +8,7 @@
 use super::{CopyReports, Situations};
 use crate::data::record::{GrantState, Record};
 use crate::data::replication::{
-    CopyReport, Ledger, LogPoint, Position, Rollback, SOME_DATA, Server,
+    CopyReport, Data, Ledger, LogPoint, Position, Rollback, SOME_DATA, Server,
 };
 use crate::data::status::event::EventData;
 use crate::model::{Service, SyncMode};
@@ -25,6 +25,10 @@ pub(super) fn check_data_positions(
 ) -> Option<EventData> {
     let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.opened)?;
     ledger.data_positions.retain(|node, _| service.nodes.contains(node));
+    let is_stopped = next.intents.stops(&service.group_id());
+    if is_stopped && ledger.vacant.is_some() && !ledger.data_positions.is_empty() {
+        ledger.allow_for_restore();
+    }
     if ledger.rollback.is_some() {
         resolve_rollback(next, service, copies);
         return None;
@@ -37,8 +41,14 @@ pub(super) fn check_data_positions(
         ledger.verified = None;
     }
 
-    let grant = next.grants.get(&service.group_id())?;
     let primary = primary?;
+    if !is_stopped && shows_replaced_data(ledger, primary) {
+        let (expected, _) = newest_standby(ledger, copies).filter(|(it, _)| *it > SOME_DATA)?;
+        ledger.allow_for_restore();
+        return Some(note_rollback(ledger, service, SOME_DATA, expected));
+    }
+
+    let grant = next.grants.get(&service.group_id())?;
     if grant.state != GrantState::Held || primary.under < grant.since {
         return None;
     }
@@ -54,7 +64,10 @@ pub(super) fn check_data_positions(
         Some(copy) => !next.intents.empties(node) && copy.is_none_or(is_about_to_run),
         None => matches!(nodes.get(node), Some(NodeSituation::Joining | NodeSituation::Awaited)),
     };
-    if ledger.data_positions.keys().any(will_answer) {
+    // A standby that takes a new copy needs an open primary, so it cannot answer first.
+    let mut keeping_data =
+        ledger.data_positions.keys().filter(|it| !ledger.renew.contains_key(*it));
+    if keeping_data.any(will_answer) {
         return None;
     }
 
@@ -106,8 +119,16 @@ fn remember(ledger: &mut Ledger, service: &Service, position: u64) {
     ledger.final_position = None;
 }
 
+/// A stopped primary reports a position only if its files are not those that it has served.
+fn shows_replaced_data(ledger: &Ledger, primary: &CopyReport) -> bool {
+    primary.server == Server::Stopped
+        && primary.data_position == Some(SOME_DATA)
+        && Some(primary.under) >= ledger.vacant
+}
+
 fn is_about_to_run(copy: &CopyReport) -> bool {
     copy.data_position.is_none()
+        && !matches!(copy.data, Data::Empty | Data::Rewinding)
         && copy.problem.is_none()
         && matches!(copy.server, Server::Stopped | Server::Starting)
 }
@@ -128,7 +149,7 @@ fn resolve_rollback(next: &mut Record, service: &Service, copies: &CopyReports<'
     let found = ledger.vacant.and(ledger.rollback)?.found.position.0;
     let (newest, node) = newest_standby(ledger, copies)?;
 
-    // A clean stop loses nothing, so an operator may have restored these older data.
+    // No crash explains these older data, so an operator may have restored them.
     let may_be_deliberate = found > 0 && ledger.final_position.is_some();
 
     // The data of a stopped service may be replaced. Its next start compares them again.

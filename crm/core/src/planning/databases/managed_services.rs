@@ -248,7 +248,13 @@ fn note_primary_stop(next: &mut Record, service: &Service, copies: &CopyReports<
     let has_failed =
         next.failures.get(&group).is_some_and(|nodes| nodes.contains_key(&ledger.primary));
     let is_planned = state == Some(GrantState::Ending) && !has_failed;
-    if primary.server == Server::Primary || ledger.defect(primary).is_some() {
+    // R30: a restore begins with an empty directory, and its last report may outlast the stop.
+    let may_be_restoring = next.intents.stops(&group)
+        || ledger.rollback.is_some()
+        || Some(primary.under) < ledger.vacant;
+    if ledger.defect(primary).is_some() {
+        ledger.final_position.take_if(|_| !may_be_restoring);
+    } else if primary.server == Server::Primary {
         ledger.final_position = None;
     } else if primary.server == Server::Stopped {
         let unclean_end = if is_planned { primary.end.map(|end| primary.point(end)) } else { None };

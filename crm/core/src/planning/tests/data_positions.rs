@@ -3,7 +3,7 @@
 use super::fixture::{COMMITTED, Case, Fixture, START};
 use crate::data::record::GrantState::Held;
 use crate::data::replication::{
-    CopyReport, Ledger, LogPoint, Position, SOME_DATA, Server, Standby, Stream, SyncState,
+    CopyReport, Data, Ledger, LogPoint, Position, SOME_DATA, Server, Standby, Stream, SyncState,
 };
 use crate::model::SyncMode;
 use crate::outbox::Outbox;
@@ -82,6 +82,98 @@ fn r30_a_primary_opens_only_if_no_standby_has_newer_data() {
         assert_eq!(ledger.verified.is_some(), opens, "{what}");
         assert_eq!(ledger.rollback.is_some(), is_rolled_back, "{what}");
     }
+}
+
+#[test]
+fn r30_a_primary_does_not_wait_for_a_standby_that_takes_a_new_copy() {
+    let cases: [(Case, bool); 4] = [
+        (("it starts on its own data", |_| {}), false),
+        (("it has no data", |s| copy(s, "b").data = Data::Empty), true),
+        (("its last copy was interrupted", |s| copy(s, "b").data = Data::Rewinding), true),
+        (
+            ("an operator asked for it", |s| ledger(s).renew = [("b".into(), COMMITTED)].into()),
+            true,
+        ),
+    ];
+    for ((what, change), opens) in cases {
+        for (found, is_complete) in [(200, true), (100, false)] {
+            let fixture = &mut restarted();
+            copy(fixture, "a").data_position = Some(found);
+            let standby = copy(fixture, "b");
+            (standby.server, standby.data_position) = (Server::Starting, None);
+            change(fixture);
+            assert_eq!(plan(fixture).verified.is_some(), opens && is_complete, "{what}, {found}");
+        }
+    }
+}
+
+/// The service has no primary, and the server on `a` is stopped.
+fn stopped() -> Fixture {
+    let mut fixture = restarted();
+    fixture.next.grants.clear();
+    ledger(&mut fixture).vacant = Some(COMMITTED);
+    let primary = copy(&mut fixture, "a");
+    (primary.server, primary.data_position) = (Server::Stopped, None);
+    fixture
+}
+
+#[test]
+fn r30_a_restore_of_a_stopped_service_waits_for_a_choice_and_a_lost_disk_does_not() {
+    for stopped_at in [Some(Position(500)), None] {
+        for (found, expected) in [(100, None), (SOME_DATA, None), (0, Some("b"))] {
+            let fixture = &mut stopped();
+            fixture.next.intents.stopped.insert("db".into());
+            copy(fixture, "a").stopped_at = stopped_at;
+            plan(fixture);
+
+            // The last report before `crm start` is from the middle of the restore.
+            let primary = copy(fixture, "a");
+            (primary.data, primary.under) = (Data::Empty, Default::default());
+            plan(fixture);
+            fixture.next.intents.stopped.clear();
+            plan(fixture);
+
+            fixture.grant("db", "a", Held);
+            let primary = copy(fixture, "a");
+            (primary.server, primary.data) = (Server::Standby, Data::Standby);
+            (primary.data_position, primary.under) = (Some(found), COMMITTED);
+            assert!(plan(fixture).rollback.is_some());
+
+            fixture.next.grants.clear();
+            ledger(fixture).vacant = Some(COMMITTED);
+            let ledger = plan(fixture);
+            let chosen = ledger.rollback.is_none().then_some(ledger.primary.as_str());
+            assert_eq!(chosen, expected, "{stopped_at:?}, {found}");
+        }
+    }
+}
+
+#[test]
+fn r30_a_primary_that_is_still_empty_at_the_start_was_not_restored() {
+    let fixture = &mut stopped();
+    fixture.next.intents.stopped.insert("db".into());
+    copy(fixture, "a").data = Data::Empty;
+    copy(fixture, "b").unfit = Some("it has restarted".into());
+    assert_eq!(plan(fixture).primary.as_str(), "a");
+
+    fixture.next.intents.stopped.clear();
+    assert_eq!(plan(fixture).primary.as_str(), "b");
+}
+
+#[test]
+fn r30_replaced_files_wait_for_a_choice_even_after_a_crash() {
+    let fixture = &mut stopped();
+    assert!(plan(fixture).rollback.is_none());
+
+    copy(fixture, "a").data_position = Some(SOME_DATA);
+    plan(fixture);
+    assert!(plan(fixture).rollback.is_some());
+
+    // The operator begins the restore again.
+    let primary = copy(fixture, "a");
+    (primary.data, primary.data_position) = (Data::Empty, None);
+    plan(fixture);
+    assert!(plan(fixture).rollback.is_some());
 }
 
 #[test]
