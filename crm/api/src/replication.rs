@@ -31,6 +31,12 @@ pub fn can_take_over(service: &ManagedStatus, node: &NodeId) -> bool {
         && blocking_holder(service).is_none()
 }
 
+/// Whether this standby receives the log and may take over, however much it has yet to apply.
+#[must_use]
+pub fn streams_and_can_take_over(service: &ManagedStatus, node: &NodeId) -> bool {
+    can_take_over(service, node) && service.copies.get(node).is_some_and(|copy| copy.streams)
+}
+
 /// Whether the agent can replace a node's data with a new copy.
 #[must_use]
 pub fn can_copy(service: &ManagedStatus) -> bool {

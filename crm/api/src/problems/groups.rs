@@ -4,6 +4,7 @@ use super::advice::{find_node, obstacles, ways_out};
 use super::replicated_data::{absent_copy_advice, is_safe_target, missing_copy_advice, resyncs};
 use super::{ClusterProblem, Gravity, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
+use crate::replication::streams_and_can_take_over;
 use crate::served::{is_left_broken, is_served, is_silent, reported, runs};
 use crate::{Annotations, Remark};
 use crm_core::data::compat::status::last_failure;
@@ -511,11 +512,19 @@ fn unheld_role<'a>(group: &'a GroupStatus, status: &Status) -> Option<&'a Follow
 /// Reports a running group that would not survive the next fault of its node, or that has failed on
 /// another node.
 fn without_another_node(group: &GroupStatus, status: &Status) -> Option<Finding> {
+    let service = status.services.iter().find(|it| it.id.as_str() == group.id.as_str());
+    let managed = service.and_then(|it| it.managed.as_ref());
     let (mut excluded, mut has_successor) = (Vec::new(), false);
     for other in group.verdicts.iter().filter(|it| Some(&it.node) != group.owner.as_ref()) {
         match other.exclusion.as_ref().map(|it| (it, &it.obstacle)) {
             // The group goes to a node with another role when the roles change.
             None | Some((_, Obstacle::OtherRole { .. })) => has_successor = true,
+            // A standby's backlog prevents only a switchover, and has a line of its own.
+            Some((_, Obstacle::NotEligible { .. }))
+                if managed.is_some_and(|it| streams_and_can_take_over(it, &other.node)) =>
+            {
+                has_successor = true;
+            }
             // The operator configured it so.
             Some((_, Obstacle::NotPreferred { .. } | Obstacle::ServiceNotHere { .. })) => {}
             Some((_, obstacle)) if is_due_to_maintenance(obstacle, group, status) => {}

@@ -2,7 +2,9 @@
 
 use super::{ClusterProblem, Gravity, ProblemKind, WHY_CHARS};
 use crate::formatting::clause;
-use crate::replication::{blocking_holder, can_copy, can_take_over, rollback, state, stream};
+use crate::replication::{
+    blocking_holder, can_copy, can_take_over, rollback, state, stream, streams_and_can_take_over,
+};
 use crate::served::{commits_wait, is_served};
 use crm_core::data::compat::status::mark_reason;
 use crm_core::data::replication::{Ledger, STANDBY, Server};
@@ -211,19 +213,34 @@ fn standbys_behind(
     let wanted = status.nodes.iter().filter(|node| !node.standby && !node.leaving);
     let id = &service.id;
     let problem = |node: &NodeId| {
+        let kind = ProblemKind::StandbyBehind { service: id.clone(), node: node.clone() };
+        let (problem, state) = (ClusterProblem::new(kind).node(node), state(managed, node));
+        if streams_and_can_take_over(managed, node) && has_backlog(managed, node) {
+            let why = format!(
+                "{state}; it can take over, but a failover would be slow, because it first \
+                 applies what it has received. A switchover is refused"
+            );
+            return problem.why(why).next(format!(
+                "wait; if the lag keeps growing, look on {node} for a lock or a long statement"
+            ));
+        }
+
         let repair = match can_copy(managed) {
             true => format!("`crm service rejoin {id} {node}`"),
             false => OWN_TOOLS.to_owned(),
         };
-        ClusterProblem::new(ProblemKind::StandbyBehind { service: id.clone(), node: node.clone() })
-            .node(node)
-            .why(state(managed, node))
-            .next(format!(
-                "`crm service status {id}`; wait while it copies or catches up; if it \
-                 cannot, {repair}"
-            ))
+        problem.why(state).next(format!(
+            "`crm service status {id}`; wait while it copies or catches up; if it cannot, {repair}"
+        ))
     };
     wanted.map(|node| &node.id).filter(is_behind).map(problem).collect()
+}
+
+/// Whether what this standby has received but not applied exceeds a limit of lag.
+fn has_backlog(managed: &ManagedStatus, node: &NodeId) -> bool {
+    managed.copies.get(node).is_some_and(|copy| {
+        copy.lag_bytes > Some(managed.max_lag) || copy.lag_age > Some(managed.max_lag_age)
+    })
 }
 
 fn of_copy(id: &ServiceId, managed: &ManagedStatus, node: &NodeId) -> Vec<ClusterProblem> {

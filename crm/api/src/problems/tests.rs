@@ -3,7 +3,7 @@ use crate::is_served;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::reboot::{RebootRun, RebootStep};
 use crm_core::data::record::Failures;
-use crm_core::data::replication::{CopyReport, Ledger, Server};
+use crm_core::data::replication::{CopyReport, Ledger, Server, Standby, SyncState};
 use crm_core::data::status::{
     GroupStatus, ManagedStatus, NeedState, NodeState, NodeStatus, Obstacle, Protection,
     ResourcePhase, ResourceStatus, ServiceStatus, UnmetNeed, Verdict,
@@ -105,6 +105,41 @@ fn a_missing_standby_does_not_hide_a_second_copy() {
     let kinds = kinds(&status);
     assert!(kinds.contains(&ProblemKind::NoStandby { service: "pg".into() }), "{kinds:?}");
     assert!(kinds.iter().any(|kind| matches!(kind, ProblemKind::SecondCopy { .. })), "{kinds:?}");
+}
+
+#[test]
+fn a_standby_with_every_commit_and_a_backlog_is_a_slow_failover() {
+    let lines_with = |standing| {
+        let lags = Obstacle::NotEligible { reason: "it lags".into() };
+        let mut status = status(vec![running("db", "alpha", unable(lags))]);
+        let primary = CopyReport { server: Server::Primary, ..CopyReport::default() };
+        let standby = CopyReport {
+            server: Server::Standby,
+            streams: true,
+            lag_age: Some(Span::secs(60)),
+            ..CopyReport::default()
+        };
+        let standbys = [("beta".into(), Standby { standing, ..Standby::default() })].into();
+        let managed = ManagedStatus {
+            nodes: vec!["alpha".into(), "beta".into()],
+            ledger: Some(Ledger { opened: true, standbys, ..Ledger::new("alpha".into(), "1") }),
+            copies: [("alpha".into(), primary), ("beta".into(), standby)].into(),
+            max_lag_age: Span::secs(30),
+            ..ManagedStatus::default()
+        };
+        status.services.push(ServiceStatus {
+            id: "db".into(),
+            roles: [].into(),
+            reason: String::new(),
+            answers: [].into(),
+            managed: Some(managed),
+        });
+        lines(&status)
+    };
+
+    let [slow] = &lines_with(SyncState::InSync)[..] else { panic!("not one problem") };
+    assert!(slow.contains("a failover would be slow") && !slow.contains("rejoin"), "{slow}");
+    assert!(lines_with(SyncState::Joining)[0].contains("has no standby that can take over"));
 }
 
 #[test]
