@@ -14,6 +14,20 @@ pub struct SettingsCheck<'a> {
     pub is_synchronous: bool,
 }
 
+impl SettingsCheck<'_> {
+    /// The answer for an agent that applies neither key.
+    #[must_use]
+    pub fn ignored_keys(&self) -> Vec<SettingsFault> {
+        let keys = [("settings", !self.settings.is_empty()), ("hba", self.hba.is_some())];
+        let fault = |(key, _)| SettingsFault {
+            place: SettingsPlace::IgnoredKey(key),
+            what: format!("`{key}` has no effect"),
+            help: "remove it, and edit the server's own configuration on each node".to_owned(),
+        };
+        keys.into_iter().filter(|(_, is_given)| *is_given).map(fault).collect()
+    }
+}
+
 /// A setting or an access rule that would break the service on every machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingsFault {
@@ -29,4 +43,6 @@ pub enum SettingsPlace {
     Rule(usize),
     /// The list as a whole.
     Hba,
+    /// A key that the agent does not read.
+    IgnoredKey(&'static str),
 }

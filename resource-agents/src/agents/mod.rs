@@ -40,8 +40,8 @@ pub(crate) trait Agent {
     }
 
     /// The same for `settings` and `hba` of a managed service.
-    fn check_settings(_check: &SettingsCheck<'_>) -> Vec<SettingsFault> {
-        Vec::new()
+    fn check_settings(check: &SettingsCheck<'_>) -> Vec<SettingsFault> {
+        check.ignored_keys()
     }
 
     /// Carries out `start`, `stop`, `status` or `validate`.

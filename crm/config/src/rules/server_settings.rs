@@ -24,19 +24,29 @@ impl Rulebook<'_> {
                 peers: &peers.join(" "),
                 is_synchronous: service.sync != SyncMode::Off,
             };
-            for fault in catalog.settings_faults(&service.agent, &check) {
-                let place = match fault.place {
-                    SettingsPlace::Setting(name) => format!("settings/{name}"),
-                    SettingsPlace::Rule(index) => format!("hba/{index}"),
-                    SettingsPlace::Hba => "hba".to_owned(),
+            let (id, agent) = (&service.id, &service.agent);
+            let faults = match service.is_ocf() {
+                true => check.ignored_keys(),
+                false => catalog.settings_faults(agent, &check),
+            };
+            for fault in faults {
+                let at = |place: &str| self.places.find(&format!("services/{id}/{place}"));
+                let finding = match fault.place {
+                    SettingsPlace::Setting(name) => {
+                        self.findings.error(at(&format!("settings/{name}")), fault.what)
+                    }
+                    SettingsPlace::Rule(index) => {
+                        self.findings.error(at(&format!("hba/{index}")), fault.what)
+                    }
+                    SettingsPlace::Hba => self.findings.error(at("hba"), fault.what),
+                    SettingsPlace::IgnoredKey(key) => {
+                        let what = format!("{} in service `{id}`", fault.what);
+                        let finding = self.findings.new_error(at(key), what);
+                        finding.label(format!("`{agent}` ignores it")).help(fault.help);
+                        continue;
+                    }
                 };
-                self.findings
-                    .error(
-                        self.places.find(&format!("services/{}/{place}", service.id)),
-                        fault.what,
-                    )
-                    .label(format!("refused by `{}`", service.agent))
-                    .help(fault.help);
+                finding.label(format!("refused by `{agent}`")).help(fault.help);
             }
         }
     }
