@@ -27,6 +27,7 @@ mod frozen;
 mod full_disk;
 mod going_alone;
 mod health_checks;
+mod how_to;
 mod import;
 mod intruder;
 mod ipmi;

@@ -1,6 +1,7 @@
 //! The pair with Debian's paths and tools, on which the commands of the manual's pages run as they
 //! are written.
 
+use crate::how_to::commands;
 use crate::support::TWO;
 use crm_tests::namespaces::Options;
 use crm_tests::postgresql::{PASSWORD, Pair};
@@ -113,20 +114,7 @@ impl Debian {
 
     /// Runs the commands in one section of a page, on the nodes that its comments name.
     pub(super) fn follow(&self, page: &str, heading: &str) {
-        let (_, rest) = page.split_once(&format!("\n## {heading}\n")).expect("the section");
-        let (mut nodes, mut count): (Vec<&str>, _) = (Vec::new(), 0);
-        for line in rest.lines().take_while(|line| !line.starts_with("## ")) {
-            match line.strip_prefix("    ") {
-                None => nodes.clear(),
-                Some("# on both") => nodes = TWO.to_vec(),
-                Some(comment) if comment.starts_with("# on ") => nodes = vec![&comment[5..]],
-                Some(command) => {
-                    nodes.iter().for_each(|name| self.type_in(name, command));
-                    count += nodes.len();
-                }
-            }
-        }
-        assert!(count > 0, "no command in {heading}");
+        commands(page, heading).into_iter().for_each(|(name, it)| self.type_in(name, it));
     }
 
     /// Fills in the laboratory's values, and answers questions. The nodes have neither systemd nor
