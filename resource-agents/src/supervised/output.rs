@@ -79,6 +79,16 @@ pub(crate) fn truncate_if_long(context: &Context) {
     }
 }
 
+/// Rotates a log on disk that `logrotate` does not know. The server keeps it open.
+pub(crate) fn rotate_if_long(path: &Path) -> io::Result<()> {
+    if fs::metadata(path)?.len() <= MAX_SIZE_ON_DISK {
+        return Ok(());
+    }
+    // On a full disk the copy fails, and the truncation makes room.
+    let _ = fs::copy(path, path.with_extension("log.1"));
+    File::options().write(true).open(path)?.set_len(0)
+}
+
 /// Whether our own output file is unlikely to need truncating within the next minute.
 pub(crate) fn is_quiet(context: &Context) -> bool {
     let Ok(meta) = own_file(context).and_then(fs::metadata) else { return true };
@@ -104,4 +114,5 @@ const LINE_CHARS_MAX: usize = 200;
 /// Older output does not explain an exit.
 const RECENT: Duration = Duration::from_secs(15);
 const MAX_SIZE: u64 = 1024 * 1024;
+const MAX_SIZE_ON_DISK: u64 = 16 * 1024 * 1024;
 const QUIET: Duration = Duration::from_secs(60);

@@ -47,8 +47,9 @@ pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
         }
         let settings: Vec<String> = differences(managed).into_keys().collect();
         if !settings.is_empty() {
-            let next =
-                format!("`crm service status {id}`; to make them equal, put them into `settings`");
+            let next = format!(
+                "`crm service status {id}`; make them equal, in `settings` or in the files"
+            );
             all.push(
                 ClusterProblem::new(ProblemKind::SettingsDiffer { service: id.clone(), settings })
                     .next(next),

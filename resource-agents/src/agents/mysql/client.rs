@@ -175,8 +175,7 @@ fn run_query(instance: &Instance, deadline: Deadline) -> Answer {
 /// Classifies a failure by the client's error number, which does not depend on the language.
 pub(super) fn classify(output: &str, summary: &str, socket: &Path) -> Answer {
     match error_number(output) {
-        // Too many connections, or access denied.
-        Some(1040 | 1044 | 1045 | 1203 | 1226 | 1227 | 1251 | 1524 | 1698 | 1862) => {
+        Some(number) if SERVER_FULL.contains(&number) || ACCESS_DENIED.contains(&number) => {
             Answer::LoginRefused(summary.to_owned())
         }
         Some(2002 | 2003) => {
@@ -195,6 +194,11 @@ pub(super) fn error_number(output: &str) -> Option<u32> {
     Some(if number == 2002 { quoted().unwrap_or(number) } else { number })
 }
 
+pub(super) const SERVER_FULL: [u32; 3] = [1040, 1203, 1226];
+/// A wrong password or certificate, a missing right or plugin, and an unusable account.
+const ACCESS_DENIED: [u32; 16] = [
+    1044, 1045, 1130, 1142, 1227, 1251, 1275, 1524, 1698, 1820, 1862, 2026, 2059, 3159, 4150, 4151,
+];
 const CLIENTS: [&str; 2] = ["mariadb", "mysql"];
 const QUERY: &str = "SELECT @@datadir, @@max_connections";
 const MAX_OUTPUT: u64 = 4096;

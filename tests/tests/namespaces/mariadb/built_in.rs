@@ -88,7 +88,7 @@ fn i8_a_copy_under_load_has_every_kind_of_table_and_leaves_other_files_alone() {
 
     pair.ask_node("alpha", "ALTER EVENT e ENABLE").expect("enabled");
     pair.switch_over("beta", "alpha");
-    pair.wait_status("the event shop.e does not run");
+    assert_eq!(pair.ask_node("beta", "SELECT status FROM mysql.event").as_deref(), Some("ENABLED"));
 }
 
 #[test]
@@ -97,11 +97,13 @@ fn i8_maintenance_on_a_replica_costs_nothing_but_a_write_of_its_own_is_kept_asid
     for settings in ["", "gtid_strict_mode=1\nlog_slave_updates=1\n"] {
         let pair = Pair::serving(ASYNCHRONOUS, settings);
         let server = pair.server_pid("beta");
-        let maintenance = "FLUSH PRIVILEGES; FLUSH SLOW LOGS; ANALYZE TABLE orders; \
-            CREATE TEMPORARY TABLE scratch (n INT)";
+        let maintenance =
+            "FLUSH PRIVILEGES; FLUSH SLOW LOGS; CREATE TEMPORARY TABLE scratch (n INT)";
         for _ in 0..2 {
             pair.wait_standby("beta");
             pair.ask_node("beta", maintenance).expect("maintenance");
+            let analyze = "FLUSH PRIVILEGES;\nconnect\nANALYZE TABLE orders";
+            pair.lab.wait("statistics", LIMIT, |_| pair.ask_node("beta", analyze).is_some());
         }
         pair.lab.node("alpha").crm(&["migrate", "db", "beta", "--safe"]);
         assert_eq!(pair.server_pid("beta"), server);
@@ -109,8 +111,9 @@ fn i8_maintenance_on_a_replica_costs_nothing_but_a_write_of_its_own_is_kept_asid
         pair.switch_over("alpha", "beta");
         assert!(!pair.lab.logs().contains("new copy from beta"), "{}", pair.lab.logs());
 
-        pair.ask_node("beta", "FLUSH PRIVILEGES; INSERT INTO orders VALUES (777777)")
-            .expect("a write");
+        // Root has its privilege back until the next status check.
+        let write = "FLUSH PRIVILEGES;\nconnect\nINSERT INTO orders VALUES (777777)";
+        pair.lab.wait("a write", LIMIT, |_| pair.ask_node("beta", write).is_some());
         pair.lab.wait("the write is kept", LIMIT, |_| pair.copy("beta").lost == 1);
         pair.wait_standby("beta");
         assert_eq!(pair.orders_on("alpha"), pair.orders_on("beta"));
@@ -171,7 +174,7 @@ fn i8_with_sync_required_a_commit_waits_and_one_that_was_released_ends_the_failo
 
 #[test]
 #[ignore = "takes a minute: tests/run imports"]
-fn i8_a_cancelled_commit_does_not_release_those_that_were_grouped_with_it() {
+fn i8_a_replica_stops_counting_until_it_has_a_group_of_commits_that_was_released() {
     let grouping = "binlog_commit_wait_count=3\nbinlog_commit_wait_usec=1000000\n";
     let pair = Pair::serving(Agent::BuiltIn(SyncMode::Required), grouping);
     pair.wait_status("no problems");
@@ -186,7 +189,19 @@ fn i8_a_cancelled_commit_does_not_release_those_that_were_grouped_with_it() {
          {client} \"KILL QUERY $id\"; wait"
     );
     let done = pair.lab.node("alpha").run("timeout", &["30", "sh", "-c", &script]);
-    assert_eq!(done.stdout.lines().count(), 1, "{}", done.stderr);
+    assert!(done.stdout.contains("acknowledged"), "{}", done.stderr);
+    let is_current = || {
+        let service = pair.lab.view().and_then(|mut status| status.services.pop()?.managed);
+        service.map(|it| it.is_current(&"beta".into()))
+    };
+    pair.lab.wait("beta is no longer in sync", LIMIT, |_| is_current() == Some(false));
+    pair.lab.beats("alpha", 20);
+    assert_ne!(is_current(), Some(true));
+
+    pair.lab.node("beta").script("nft delete table ip fault");
+    pair.lab.wait("beta is in sync", LIMIT, |_| is_current() == Some(true));
+    pair.fails_over("crash", "beta", || pair.crash("alpha"));
+    assert_eq!(pair.orders_on("beta").iter().filter(|it| **it > 70_000).count(), 3);
 }
 
 #[test]

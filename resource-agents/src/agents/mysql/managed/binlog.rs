@@ -1,13 +1,15 @@
 //! Reads the files of the binary log. Call these functions with the rights of the server's user.
 
+use std::fmt;
 use std::fs::{self, File};
-use std::io::{self, BufReader, ErrorKind, Read};
+use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::gtids::{Gtid, Gtids};
 use crate::contract::Call;
+use crate::contract::deadline::Deadline;
 use crate::replicated::markers::Marker;
 use crate::replicated::position::Position;
 
@@ -16,8 +18,8 @@ const FIRST_EVENT: u64 = 4;
 const HEADER_BYTES: usize = 19;
 /// A bit of this byte is set while the file is open, and stays after a crash.
 const IN_USE_OFFSET: usize = 21;
-/// Enough of an event for the beginning of a statement, or for the GTIDs of a thousand servers.
-const BODY_BYTES_MAX: u64 = 16 << 10;
+/// Enough of an event for any likely `ALTER TABLE`.
+const BODY_BYTES_MAX: u64 = 256 << 10;
 
 const QUERY: u8 = 2;
 const GTID: u8 = 162;
@@ -52,16 +54,31 @@ pub(super) struct Transaction {
     changes_data: bool,
 }
 
+pub(super) struct Statement {
+    /// The default database of its session.
+    pub(super) database: String,
+    pub(super) text: String,
+}
+
+impl fmt::Display for Log {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} {}", self.server_id, self.index.display())
+    }
+}
+
 impl Log {
+    pub(super) fn parse(text: &str) -> Option<Log> {
+        let (server_id, index) = text.split_once(' ')?;
+        Some(Log { index: index.into(), server_id: server_id.parse().ok()? })
+    }
+
     /// Keeps it for the time when the server is stopped.
     pub(super) fn remember(&self, call: &Call) {
-        let _ = LAST_LOG.set(call, &format!("{} {}", self.server_id, self.index.display()));
+        let _ = LAST_LOG.set(call, &self.to_string());
     }
 
     pub(super) fn remembered(call: &Call) -> Option<Log> {
-        let text = LAST_LOG.get(call)?;
-        let (server_id, index) = text.split_once(' ')?;
-        Some(Log { index: index.into(), server_id: server_id.parse().ok()? })
+        Log::parse(&LAST_LOG.get(call)?)
     }
 
     /// Oldest first.
@@ -70,6 +87,44 @@ impl Log {
             .lines()
             .map(|it| datadir.join(it))
             .collect())
+    }
+
+    pub(super) fn newest(&self, datadir: &Path) -> io::Result<PathBuf> {
+        self.files(datadir)?.pop().ok_or_else(|| ErrorKind::NotFound.into())
+    }
+
+    /// The server's last own transactions before its newest file.
+    pub(super) fn own_before_newest(&self, datadir: &Path) -> io::Result<Gtids> {
+        let (before, _) = read_transactions(&self.newest(datadir)?, |_| false)?;
+        Ok(before.into_iter().filter(|it| it.server == self.server_id).collect())
+    }
+
+    /// The statements of other servers in this part of the log, and how far it was read in time.
+    pub(super) fn replicated_statements(
+        &self,
+        datadir: &Path,
+        part: Range<Position>,
+        deadline: Deadline,
+    ) -> io::Result<(Vec<Statement>, Position)> {
+        let mut statements = Vec::new();
+        for file in self.files(datadir)? {
+            let Some(start) = position(&file.to_string_lossy(), 0) else { continue };
+            if start.0 >> 32 < part.start.0 >> 32 || start >= part.end {
+                continue;
+            }
+
+            let mut events = Events::open(&file, part.start.0.saturating_sub(start.0))?;
+            while let Some(event) = events.read(|kind| kind == QUERY)? {
+                let at = Position(start.0 + event.bytes.start);
+                if at >= part.end || deadline.passed() {
+                    return Ok((statements, at.min(part.end)));
+                }
+                if event.kind == QUERY && event.server != self.server_id {
+                    statements.push(Statement::parse(&event.body));
+                }
+            }
+        }
+        Ok((statements, part.end))
     }
 
     /// The server's own transactions after `shared` that change data.
@@ -126,33 +181,72 @@ impl FileHeader {
     }
 }
 
+struct Event {
+    kind: u8,
+    time: u32,
+    server: u64,
+    bytes: Range<u64>,
+    /// Its beginning, if it was asked for.
+    body: Vec<u8>,
+}
+
+/// Reads the events of one file.
+struct Events {
+    file: BufReader<File>,
+    offset: u64,
+}
+
+impl Events {
+    fn open(path: &Path, offset: u64) -> io::Result<Events> {
+        let file = BufReader::with_capacity(256 << 10, File::open(path)?);
+        let mut events = Events { file, offset: FIRST_EVENT };
+        events.file.seek_relative(FIRST_EVENT as i64)?;
+
+        // The description of the format comes first, and then the sign of an encryption.
+        events.read(|_| false)?;
+        let second = events.offset;
+        if events.read(|_| false)?.is_some_and(|it| it.kind == START_ENCRYPTION) {
+            return Err(io::Error::other("the binary log is encrypted"));
+        }
+        events.offset = offset.max(second);
+        events.file.seek(SeekFrom::Start(events.offset))?;
+        Ok(events)
+    }
+
+    fn read(&mut self, wants_body: impl FnOnce(u8) -> bool) -> io::Result<Option<Event>> {
+        let mut header = [0; HEADER_BYTES];
+        match self.file.read_exact(&mut header) {
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(None),
+            read => read?,
+        }
+        let (kind, length) = (header[4], number(&header, 9, 4));
+        // A power cut can leave zeros at the end.
+        let Some(rest) = length.checked_sub(HEADER_BYTES as u64) else { return Ok(None) };
+        let mut body = Vec::new();
+        if wants_body(kind) {
+            self.file.by_ref().take(rest.min(BODY_BYTES_MAX)).read_to_end(&mut body)?;
+        }
+        self.file.seek_relative((rest - body.len() as u64) as i64)?;
+
+        let bytes = self.offset..self.offset + length;
+        self.offset = bytes.end;
+        let (time, server) = (number(&header, 0, 4) as u32, number(&header, 5, 4));
+        Ok(Some(Event { kind, time, server, bytes, body }))
+    }
+}
+
 /// Returns each server's last transaction before this file, and the wanted ones in it.
 fn read_transactions(
     path: &Path,
     is_wanted: impl Fn(Gtid) -> bool,
 ) -> io::Result<(Vec<Gtid>, Vec<Transaction>)> {
-    let mut file = BufReader::with_capacity(256 << 10, File::open(path)?);
-    file.seek_relative(FIRST_EVENT as i64)?;
     let (mut before, mut wanted) = (Vec::new(), Vec::<Transaction>::new());
-    let (mut offset, mut is_inside) = (FIRST_EVENT, false);
+    let (mut events, mut is_inside) = (Events::open(path, FIRST_EVENT)?, false);
 
-    loop {
-        let mut header = [0; HEADER_BYTES];
-        match file.read_exact(&mut header) {
-            Err(error) if error.kind() == ErrorKind::UnexpectedEof => break,
-            read => read?,
-        }
-        let (kind, length) = (header[4], number(&header, 9, 4));
-        // A power cut can leave zeros at the end.
-        let Some(rest) = length.checked_sub(HEADER_BYTES as u64) else { break };
-        let mut body = Vec::new();
-        if matches!(kind, GTID | GTID_LIST) || (kind == QUERY && is_inside) {
-            file.by_ref().take(rest.min(BODY_BYTES_MAX)).read_to_end(&mut body)?;
-        }
-        file.seek_relative((rest - body.len() as u64) as i64)?;
-
+    while let Some(Event { kind, time, server, bytes, body }) =
+        events.read(|kind| matches!(kind, GTID | GTID_LIST) || (kind == QUERY && is_inside))?
+    {
         match kind {
-            START_ENCRYPTION => return Err(io::Error::other("the binary log is encrypted")),
             GTID_LIST => {
                 let (entries, _) = body.get(4..).unwrap_or_default().as_chunks();
                 let gtid = |it: &[u8; 16]| Gtid {
@@ -163,13 +257,9 @@ fn read_transactions(
                 before.extend(entries.iter().map(gtid));
             }
             GTID => {
-                let gtid = Gtid {
-                    domain: number(&body, 8, 4),
-                    server: number(&header, 5, 4),
-                    sequence: number(&body, 0, 8),
-                };
+                let gtid =
+                    Gtid { domain: number(&body, 8, 4), server, sequence: number(&body, 0, 8) };
                 is_inside = is_wanted(gtid);
-                let (time, bytes) = (number(&header, 0, 4) as u32, offset..offset + length);
                 wanted.extend(is_inside.then(|| Transaction {
                     gtid,
                     time,
@@ -181,23 +271,26 @@ fn read_transactions(
             _ if BETWEEN_TRANSACTIONS.contains(&kind) => is_inside = false,
             _ => {
                 if let Some(last) = wanted.last_mut().filter(|_| is_inside) {
-                    last.bytes.end = offset + length;
+                    last.bytes.end = bytes.end;
                     last.changes_data |= match kind {
-                        QUERY => changes_data(&statement(&body)),
+                        QUERY => changes_data(&Statement::parse(&body).text.to_uppercase()),
                         _ => !WITHOUT_EFFECT.contains(&kind),
                     };
                 }
             }
         }
-        offset += length;
     }
     Ok((before, wanted))
 }
 
-/// The text of a query event follows its variables and the name of its database.
-fn statement(body: &[u8]) -> String {
-    let start = 13 + number(body, 11, 2) + number(body, 8, 1) + 1;
-    String::from_utf8_lossy(body.get(start as usize..).unwrap_or_default()).to_uppercase()
+impl Statement {
+    /// The text of a query event follows its variables and the name of its database.
+    fn parse(body: &[u8]) -> Statement {
+        let text = |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or_default()).into();
+        let start = 13 + number(body, 11, 2) as usize;
+        let end = start + number(body, 8, 1) as usize;
+        Statement { database: text(body.get(start..end)), text: text(body.get(end + 1..)) }
+    }
 }
 
 /// The server also logs maintenance, temporary tables, and that a restart has emptied a MEMORY table.

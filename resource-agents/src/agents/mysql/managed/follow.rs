@@ -9,16 +9,15 @@ use super::new_copy::{self, OldData};
 use super::queries::{Remote, quoted};
 use super::server_state::{ACCESS_DENIED, LOG_UNAVAILABLE, ServerState};
 use super::status::{self, EXPECTED};
-use super::{Server, lost_writes, promote};
+use super::{Server, crash_recovery, divergence, lost_writes, promote, write_guard};
 use crate::contract::{Failure, Outcome};
 use crate::replicated::actions;
 use crate::replicated::markers::Marker;
 
 /// The position from which the primary could not send its log.
 const REFUSED_AT: Marker = Marker("refused-at");
-/// The strict mode would end the replication after any statement that a replica logs itself. The
-/// timeout leaves the primary enough time to search a whole log file for the replica's position.
-const SETTINGS: &str = "SET GLOBAL gtid_strict_mode = OFF, GLOBAL slave_net_timeout = 20";
+/// This leaves the primary enough time to search a whole log file for the replica's position.
+const SETTINGS: &str = "SET GLOBAL slave_net_timeout = 20";
 /// This has no effect until the primary waits for a replica.
 const SEMI_SYNC: &str = "SET GLOBAL rpl_semi_sync_slave_enabled = ON, \
     GLOBAL rpl_semi_sync_slave_kill_conn_timeout = 1";
@@ -72,7 +71,11 @@ pub(super) fn follow(server: &Server<'_>, node: &str) -> Outcome {
         return Err(Failure::installed(NOT_MARIADB));
     }
     state.log().iter().for_each(|log| log.remember(call));
-    if needs_no_change(server, &state, &History::read(&state, &side), node) {
+    if server.requires_tls() && state.is_unverified() {
+        server.query("STOP SLAVE IO_THREAD", call.context.deadline)?;
+    } else if needs_no_change(server, &state, &History::read(&state, &side), node)
+        && divergence::due(&side, &state, server).is_none()
+    {
         return Ok(());
     }
 
@@ -136,6 +139,14 @@ fn attach(
         return Ok(Some(Difference { why: status::own_writes_fault(&history), old_data }));
     }
 
+    if let Some(why) = divergence::due(&side, &state, server) {
+        return Ok(Some(Difference { why, old_data }));
+    }
+    if crash_recovery::has_reused_gtids(server, &state, &history, promotion) {
+        let why = "it has logged a statement before it had recovered its commits".to_owned();
+        return Ok(Some(Difference { why, old_data }));
+    }
+
     // One refusal may come from a primary that was just restarting.
     let is_configured = status::names_primary(server, &state, primary.node, promotion);
     if is_configured && state.error("IO") == Some(LOG_UNAVAILABLE) {
@@ -155,6 +166,7 @@ fn attach(
         promote::apply_relay_log(server, state)?;
     }
     DETACHED.set(call, "")?;
+    write_guard::lift(server);
     let state = ServerState::read_after(server, "STOP SLAVE", call.context.deadline)?;
     let (checked, history) = (history.own, History::read(&state, &side));
     let how = if state.uses_gtids() { Configured::ByGtid } else { Configured::ByFile };
@@ -201,6 +213,10 @@ fn start_replication(
 ) -> Result<String, Failure> {
     let (account, remote) = (server.replicator.as_ref().map_err(Clone::clone)?, &primary.remote);
     let mut statements = vec!["SET sql_mode = ''".to_owned(), SETTINGS.to_owned()];
+    // Otherwise, the strict mode would end the replication after a statement of its own.
+    let is_strict = matches!(resume, Resume::After(position)
+        if crash_recovery::lacks_own_commits(state, position, &primary.promotion));
+    statements.push(format!("SET GLOBAL gtid_strict_mode = {is_strict}"));
     statements.extend((!server.has_ocf_name).then(|| SEMI_SYNC.to_owned()));
 
     let mut options = vec![
@@ -222,6 +238,7 @@ fn start_replication(
     if !remote.verifies_certificate() && state.source().is_none() {
         options.push("SSL_VERIFY_SERVER_CERT = 0".to_owned());
     }
+    options.extend(server.requires_tls().then(|| "SSL_VERIFY_SERVER_CERT = 1".to_owned()));
 
     statements.push(format!("CHANGE MASTER TO MASTER_{}; START SLAVE", options.join(", MASTER_")));
     Ok(statements.join("; "))

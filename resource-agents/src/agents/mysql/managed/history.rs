@@ -10,6 +10,8 @@ use crate::replicated::unix_time;
 
 /// Stands for the file of a promotion at which no copy can begin.
 const LOG_RESET: &str = "log-reset";
+/// Marks a promotion whose log leaves out some writes.
+const FILTERED: &str = "filtered";
 /// The cluster passes on only 512 bytes of a published text.
 const GTIDS_MAX: usize = 300;
 
@@ -40,6 +42,15 @@ impl Promotion {
     /// For a primary whose log does not lead from any other copy to its data.
     pub(super) fn without_log(host: &str, time: u64) -> Promotion {
         Promotion(format!("{host}|{LOG_RESET}|4||{time}"))
+    }
+
+    /// The same for a log that goes on leaving out writes.
+    pub(super) fn filtered(host: &str, time: u64) -> Promotion {
+        Promotion(format!("{}|{FILTERED}", Promotion::without_log(host, time).0))
+    }
+
+    pub(super) fn is_filtered(&self) -> bool {
+        self.field(5) == Some(FILTERED)
     }
 
     fn field(&self, index: usize) -> Option<&str> {
@@ -107,7 +118,9 @@ impl History {
 
     /// Whether this copy has been attached since this promotion, as far as that can be known.
     pub(super) fn is_following(&self, primary: &Promotion) -> bool {
-        primary.gtids().is_none() || self.follows.as_ref() == Some(primary)
+        // A new copy would soon differ again.
+        let stays = primary.is_filtered() && self.follows.is_some();
+        primary.gtids().is_none() || self.follows.as_ref() == Some(primary) || stays
     }
 
     /// The own transactions after these may be missing on the primary.

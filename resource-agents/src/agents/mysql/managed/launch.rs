@@ -1,12 +1,15 @@
 //! Starts a server that neither takes writes nor replicates, and checks what the service needs.
 
-use std::path::PathBuf;
 use std::process::Command;
 
+use super::crash_recovery::{CUT_OFF, KEEP_ALL, Tail};
+use super::filters::{self, Logged};
 use super::server_options::ServerOptions;
-use super::{Server, dump, new_copy, semi_sync, side_directory};
+use super::server_state::ServerState;
+use super::{Server, dump, new_copy, required_options, semi_sync, server_log, side_directory};
 use crate::agents::mysql::{client, start};
-use crate::contract::{Failure, Outcome};
+use crate::contract::deadline::Deadline;
+use crate::contract::{Action, Failure, Outcome};
 use crate::replicated::markers::Marker;
 use crate::replicated::{Database, create_parent};
 use crate::shared::child;
@@ -20,17 +23,10 @@ pub(super) const NOT_MARIADB: &str = "only MariaDB can be a managed service, so 
 /// By default, a replica gives up on its primary after a day.
 const OPTIONS: [&str; 3] =
     ["--read-only", "--loose-skip-slave-start", "--loose-master-retry-count=4294967295"];
-/// A server that starts as a semi-synchronous replica cuts off the end of its log after a crash,
-/// although clients may have been told of those commits.
-const DURABLE_OPTIONS: [&str; 4] = [
-    "--sync-binlog=1",
-    "--loose-rpl-semi-sync-master-enabled=0",
-    "--loose-rpl-semi-sync-slave-enabled=0",
-    "--loose-init-rpl-role=MASTER",
-];
 
 pub(super) fn launch(server: &Server<'_>) -> Outcome {
     let (call, side, mut instance) = (server.call, server.side()?, server.instance.clone());
+    let mut tail = None;
     if server.process()?.is_none() {
         if new_copy::is_half_placed(&side) {
             return Err(Failure::generic("a new copy of the data was interrupted"));
@@ -39,7 +35,9 @@ pub(super) fn launch(server: &Server<'_>) -> Outcome {
         instance.options.extend(OPTIONS.map(String::from));
         instance.options.push(format!("--loose-ignore-db-dirs={}", side_directory::NAME));
         if !server.has_ocf_name {
-            instance.options.extend(DURABLE_OPTIONS.map(String::from));
+            instance.options.extend(required_options::at_start(&options));
+            instance.options.extend(KEEP_ALL.map(String::from));
+            tail = Tail::keep(server, &side);
         }
 
         // Events are not stopped by `read_only`.
@@ -49,14 +47,22 @@ pub(super) fn launch(server: &Server<'_>) -> Outcome {
             instance.options.push("--event-scheduler=OFF".to_owned());
         }
 
-        // The server logs why it exits, so a failed start has to read that file.
-        let error_log = options.value("log_error").map(PathBuf::from).filter(|it| it.is_absolute());
-        instance.log_file = instance.log_file.or(error_log);
+        instance.log_file =
+            instance.log_file.or_else(|| server_log::choose(server, &side, &options));
         for file in [&instance.socket, &instance.pid_file].into_iter().chain(&instance.log_file) {
             create_parent(file, &side.owner)?;
         }
         semi_sync::WAITS.clear(call);
         DETACHED.set(call, "")?;
+    }
+
+    if let Some(tail) = tail {
+        let mut cutting = instance.clone();
+        cutting.options.extend(CUT_OFF.map(String::from));
+        // The server exits if the log ends with something that it cannot undo.
+        if start::start(call, &cutting).is_ok() {
+            tail.note_recovery(server, &side);
+        }
     }
     start::start(call, &instance)?;
     new_copy::reset_old_logs(server, &side)
@@ -85,13 +91,36 @@ pub(super) fn validate(server: &Server<'_>) -> Outcome {
     dump::check_programs(instance)?;
     let options = ServerOptions::read(server);
     let address = instance.bind_address.as_deref().or(options.value("bind_address"));
-    match address {
-        _ if !options.is_on("log_bin") => Err(Failure::configured(
-            "the server writes no binary log; set `log_bin` in its options",
-        )),
-        Some(address @ ("127.0.0.1" | "localhost" | "::1")) => Err(Failure::configured(format!(
-            "the server listens only at {address}; set `bind_address = *` in its options"
-        ))),
-        _ => Ok(()),
+    // Only `crm service init` is refused for a filter. A service that is set up keeps running.
+    let filter = filters::in_options(&options).filter(|_| server.call.action == Action::Status);
+    let fault = unreachable_log(options.is_on("log_bin"), address.unwrap_or_default());
+    fault.or(filter.map(filters::fault)).map_or(Ok(()), |why| Err(Failure::configured(why)))
+}
+
+/// Why `crm service init` cannot take this server over. It may be older than its option files.
+pub(super) fn running_fault(
+    server: &Server<'_>,
+    state: &ServerState,
+    deadline: Deadline,
+) -> Option<String> {
+    if state.0.is_on("skip_networking") {
+        return Some("the running server has `skip_networking`; restart it without".to_owned());
     }
+    let restart = |why| format!("{why}, and restart the running server");
+    unreachable_log(state.log().is_some(), state.0.text("bind_address")).map(restart).or_else(
+        || {
+            let filter = Logged::ask(server, state, deadline).filter();
+            filter.or(filters::of_replica(state)).map(filters::fault)
+        },
+    )
+}
+
+fn unreachable_log(has_log: bool, addresses: &str) -> Option<String> {
+    let is_local = |it: &str| it.starts_with("127.") || ["localhost", "::1"].contains(&it);
+    if !has_log {
+        return Some("the server writes no binary log; set `log_bin` in its options".to_owned());
+    }
+    addresses.split(',').all(is_local).then(|| {
+        format!("the server listens only at {addresses}; set `bind_address = *` in its options")
+    })
 }

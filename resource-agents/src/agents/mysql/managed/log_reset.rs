@@ -2,16 +2,21 @@
 //!
 //! The new log reuses the names, positions and GTIDs of the old one, so a replica would continue
 //! somewhere in it without an error. Only the creation time in a file's header tells them apart.
+//!
+//! A filter that is added or removed counts as a reset too, because the replicas then lack writes.
 
 use std::path::{Path, PathBuf};
 
 use super::binlog::{FileHeader, Log};
+use super::filters::Logged;
 use super::history::Promotion;
 use super::side_directory::SideDirectory;
 use crate::contract::Outcome;
+use crate::replicated::unix_time;
 
 /// It lies with the data, so that it outlasts a reboot.
 const MARK_FILE: &str = "crm-binlog";
+const FILTERED: &str = " filtered";
 
 /// The newest file of the binary log at a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +25,7 @@ pub(super) struct LogMark {
     created: u32,
     /// Identifies the last reset since the promotion.
     pub(super) reset: Option<u32>,
+    is_filtered: bool,
 }
 
 impl LogMark {
@@ -48,20 +54,31 @@ impl LogMark {
         side.work("read the binary log", read).ok().flatten().or(last)
     }
 
+    pub(super) fn with_filter(self, logged: Logged) -> LogMark {
+        let is_filtered = logged.filter().is_some();
+        if logged == Logged::Unknown || is_filtered == self.is_filtered {
+            return self;
+        }
+        LogMark { reset: Some(unix_time().as_secs() as u32), is_filtered, ..self }
+    }
+
     /// The text that has to replace the published one, if the log was reset since.
     pub(super) fn republished(&self, published: &Promotion) -> Option<Promotion> {
-        let text = Promotion::without_log(published.host(), self.reset?.into());
+        let describe = if self.is_filtered { Promotion::filtered } else { Promotion::without_log };
+        let text = describe(published.host(), self.reset?.into());
         Some(text).filter(|it| it != published)
     }
 
     fn parse(text: &str) -> Option<LogMark> {
         let mut numbers = text.split_whitespace().flat_map(str::parse);
-        Some(LogMark { number: numbers.next()?, created: numbers.next()?, reset: numbers.next() })
+        let (number, created, reset) = (numbers.next()?, numbers.next()?, numbers.next());
+        Some(LogMark { number, created, reset, is_filtered: text.ends_with(FILTERED) })
     }
 
     fn text(&self) -> String {
         let reset = self.reset.map(|it| it.to_string()).unwrap_or_default();
-        format!("{} {} {reset}", self.number, self.created)
+        let filtered = if self.is_filtered { FILTERED } else { "" };
+        format!("{} {} {reset}{filtered}", self.number, self.created)
     }
 
     fn read(newest: &Path, last: Option<LogMark>) -> Option<LogMark> {
@@ -74,7 +91,7 @@ impl LogMark {
             let is_replaced = found.is_some_and(|it| it != last.created);
             if is_replaced || number < last.number { Some(created) } else { last.reset }
         });
-        Some(LogMark { number, created, reset })
+        Some(LogMark { number, created, reset, is_filtered: last.is_some_and(|it| it.is_filtered) })
     }
 }
 
@@ -85,7 +102,7 @@ mod tests {
 
     #[test]
     fn i8_only_a_log_that_was_begun_anew_counts_as_reset() {
-        let last = LogMark { number: 2, created: 20, reset: None };
+        let last = LogMark { number: 2, created: 20, reset: None, is_filtered: false };
         for (what, files, reset) in [
             ("no change", vec![(1, 10), (2, 20)], None),
             ("a rotation or a restart", vec![(1, 10), (2, 20), (3, 30)], None),

@@ -4,7 +4,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::Server;
 use super::binlog::{FileHeader, Log, Transaction};
@@ -49,10 +49,26 @@ fn find(side: &SideDirectory, log: &Log, shared: &Gtids) -> Result<Vec<Transacti
 pub(super) fn keep(server: &Server<'_>, side: &SideDirectory, shared: &Gtids) -> Outcome {
     let log =
         Log::remembered(server.call).ok_or_else(|| Failure::generic("it has no binary log"))?;
-    let writes = find(side, &log, shared)?;
-    let (Some(first), Some(last)) = (writes.first(), writes.last()) else { return Ok(()) };
-    // A second try replaces the files of the first.
+    keep_from(side, &log, shared)?;
+    FOUND.clear(server.call);
+    Ok(())
+}
+
+/// Returns the new file, if there are such writes.
+pub(super) fn keep_from(
+    side: &SideDirectory,
+    log: &Log,
+    shared: &Gtids,
+) -> Result<Option<PathBuf>, Failure> {
+    let writes = find(side, log, shared)?;
+    let (Some(first), Some(last)) = (writes.first(), writes.last()) else { return Ok(None) };
     let path = side.join(DIRECTORY).join(format!("{}-{}.binlog", first.time, first.gtid));
+
+    // A second try replaces the files of the first, unless a recovery has cut writes off since.
+    let earlier = kept(side).into_iter().find(|(file, ..)| *file == path);
+    if earlier.is_some_and(|(_, count, _)| count > writes.len() as u64) {
+        return Ok(Some(path));
+    }
 
     side.work("keep this node's own transactions", || {
         fs::create_dir_all(side.join(DIRECTORY))?;
@@ -65,11 +81,14 @@ pub(super) fn keep(server: &Server<'_>, side: &SideDirectory, shared: &Gtids) ->
         }
         kept.into_inner()?.sync_all()
     })?;
-    FOUND.clear(server.call);
-    side.store(
-        path.with_extension("txt"),
-        &format!("{} {} {}", writes.len(), first.gtid, last.gtid),
-    )
+    let list = format!("{} {} {}", writes.len(), first.gtid, last.gtid);
+    side.store(path.with_extension("txt"), &list)?;
+    Ok(Some(path))
+}
+
+/// Moves a kept log to a place where it does not count as lost.
+pub(super) fn unlist(kept: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(kept, to).and_then(|()| fs::remove_file(kept.with_extension("txt")))
 }
 
 /// Each log that was kept, with the number of its transactions, and its first and last GTID.

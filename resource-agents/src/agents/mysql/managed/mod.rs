@@ -3,21 +3,30 @@
 //! `history` decides where a copy may continue, `follow` attaches it, and `new_copy` replaces it.
 
 mod binlog;
+mod crash_recovery;
+mod divergence;
 mod dump;
+mod events;
+mod filters;
 mod follow;
 mod gtids;
 mod helper;
 mod history;
+mod kept_logs;
 mod launch;
 mod log_reset;
 mod lost_writes;
+mod new_columns;
 mod new_copy;
 pub(crate) mod ocf_name;
 mod promote;
 mod queries;
+mod required_options;
 mod restored_data;
 mod semi_sync;
+mod server_log;
 mod server_options;
+mod server_report;
 mod server_state;
 mod side_directory;
 mod special_tables;
@@ -25,6 +34,7 @@ mod status;
 mod stop;
 mod switchover;
 mod table_lock;
+mod write_guard;
 
 use std::path::PathBuf;
 

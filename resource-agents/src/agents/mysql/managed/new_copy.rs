@@ -89,6 +89,7 @@ pub(super) fn take(
     if server.process()?.is_some() {
         server.shut_down()?;
     }
+    super::kept_logs::keep(server, &side);
     if let Err(failure) = source.copy_to(&new) {
         let _ = side.work("remove the copy", || remove(&new));
         return Err(failure);

@@ -6,7 +6,7 @@ use super::history::{History, Promotion};
 use super::launch::{DETACHED, RUNS_EVENTS};
 use super::log_reset::LogMark;
 use super::server_state::ServerState;
-use super::{Server, lost_writes, semi_sync};
+use super::{Server, divergence, events, lost_writes, semi_sync, write_guard};
 use crate::contract::deadline::Pause;
 use crate::contract::{Failure, Outcome};
 use crate::replicated::markers::{Marker, ROLE};
@@ -29,6 +29,7 @@ pub(super) fn promote(server: &Server<'_>) -> Outcome {
         state = apply_relay_log(server, state)?;
     }
     if is_new && !state.is_writable() && state.is_mariadb() {
+        divergence::search_log(server, &side, &state, deadline);
         PUBLISHED.set(call, &describe(server, &state)?.0)?;
         LogMark::forget(&side);
         // A status check repeats this if it fails.
@@ -38,6 +39,11 @@ pub(super) fn promote(server: &Server<'_>) -> Outcome {
             .map(|it| it.store(&side));
     }
 
+    if !state.is_writable() {
+        write_guard::lift(server);
+        events::restore(server);
+    }
+
     // No commit may come before the wait for the replica.
     let mut statements = Vec::from_iter(semi_sync::statement(server, &state));
     statements.push("SET GLOBAL read_only = OFF".to_owned());
@@ -45,6 +51,7 @@ pub(super) fn promote(server: &Server<'_>) -> Outcome {
         .extend(RUNS_EVENTS.exists(call).then(|| "SET GLOBAL event_scheduler = ON".to_owned()));
     server.query(&statements.join("; "), deadline)?;
 
+    divergence::forget(&side);
     ROLE.set(call, actions::PRIMARY)?;
     semi_sync::note_wait(call)?;
     DETACHED.clear(call);
@@ -66,6 +73,9 @@ pub(super) fn published(server: &Server<'_>) -> Option<Promotion> {
 fn describe(server: &Server<'_>, state: &ServerState) -> Result<Promotion, Failure> {
     let (context, side) = (&server.call.context, server.side()?);
     let (host, mut history) = (context.roles.link_of(&context.node)?, History::read(state, &side));
+    if divergence::reason(&side).is_some() {
+        return Ok(Promotion::without_log(host, unix_time().as_secs()));
+    }
     if let Some(checked) = history.checked.as_ref().filter(|_| state.source().is_some()) {
         // An operator has chosen a replica with writes that no other copy can fetch.
         if lost_writes::exist(server, &side, &history, checked) {

@@ -22,7 +22,8 @@ impl Server<'_> {
     /// Returns the columns of all results.
     pub(super) fn query(&self, statements: &str, deadline: Deadline) -> Result<Fields, QueryError> {
         let command = client::local_command(&self.instance, deadline);
-        let mut command = command.map_err(|failure| QueryError::Failed(failure.reason))?;
+        // The client is missing while its package is replaced. That says nothing about the server.
+        let mut command = command.map_err(|failure| QueryError::Refused(failure.reason))?;
         command.arg(UTF8);
         if self.instance.client_options.is_none() && self.instance.account.is_none() {
             // A handshake on the socket would only cost time. Another account may require it.
@@ -32,8 +33,18 @@ impl Server<'_> {
             QueryError::Failed(why) if client::is_queue_full(&self.instance) => {
                 QueryError::Silent(why)
             }
+            QueryError::Refused(why) if !is_server_full(&why) && !self.has_ocf_name => {
+                QueryError::Refused(format!(
+                    "the agent needs a login in `client_options`, as {why}"
+                ))
+            }
             error => error,
         })
+    }
+
+    /// Without the verification, MariaDB 10 connects in clear to a primary that offers no TLS.
+    pub(super) fn requires_tls(&self) -> bool {
+        !self.has_ocf_name && self.tls.iter().any(|(option, _)| *option == "ca")
     }
 
     pub(super) fn primary_port(&self) -> u16 {
@@ -68,6 +79,8 @@ impl Remote<'_> {
         }
         if !self.verifies_certificate() {
             command.arg("--disable-ssl-verify-server-cert");
+        } else if self.server.requires_tls() {
+            command.arg("--ssl-verify-server-cert");
         }
         Ok(command)
     }
@@ -118,13 +131,21 @@ fn fields(
 
     // The client also prints the statement that has failed.
     let error = finished.output.lines().rfind(|line| error_number(line).is_some());
-    let error = error.map_or_else(|| finished.summary(), str::to_owned);
+    let Some(error) = error.map(str::to_owned) else {
+        // It has not asked the server, for example because it cannot read its option file.
+        return Err(QueryError::Refused(format!("the client fails: {}", finished.summary())));
+    };
     Err(match client::classify(&error, &error, "".as_ref()) {
         Answer::LoginRefused(_) => {
             QueryError::Refused(format!("the server refuses the agent: {error}"))
         }
         _ => QueryError::Failed(error),
     })
+}
+
+/// `refusal` quotes the client's error.
+pub(super) fn is_server_full(refusal: &str) -> bool {
+    error_number(refusal).is_some_and(|number| client::SERVER_FULL.contains(&number))
 }
 
 /// A text in SQL. The session needs an empty `sql_mode`.

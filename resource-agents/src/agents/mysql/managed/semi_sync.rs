@@ -4,13 +4,14 @@
 //! seconds. So the wait counts only while it has no timeout, no second replica can acknowledge, and
 //! no commit has gone ahead without an acknowledgement.
 //!
-//! Each session waits for its own commit (`AFTER_COMMIT`). With `AFTER_SYNC`, one session waits for
-//! a whole group of commits, and a `KILL` of that session would acknowledge them all.
+//! Commits wait before other sessions can read them (`AFTER_SYNC`). One session waits for a whole
+//! group of commits, so a `KILL` of that session releases them all.
 
 use std::time::Duration;
 
 use super::Server;
 use super::binlog::position;
+use super::queries::is_server_full;
 use super::server_state::ServerState;
 use crate::contract::{Call, Failure, Outcome};
 use crate::replicated::QueryError;
@@ -39,9 +40,13 @@ pub(super) fn sync(server: &Server<'_>) -> Outcome {
     // This also covers commits that are in the log, but not complete yet.
     let logged = server.query("SHOW MASTER STATUS", deadline.at_most(LOCK_TIME)).ok();
     let logged = logged.and_then(|it| position(it.text("File"), it.number("Position")?));
-    let barrier = logged
-        .or(state.written())
-        .ok_or_else(|| Failure::generic("it writes no binary log; set `log_bin`"))?;
+    let barrier = match logged {
+        Some(logged) => Some(logged),
+        // Commits that were released, and counted above, are complete by now.
+        None => ServerState::read(server, deadline)?.written(),
+    };
+    let barrier =
+        barrier.ok_or_else(|| Failure::generic("it writes no binary log; set `log_bin`"))?;
     call.channel.attribute("position", barrier);
     Ok(())
 }
@@ -61,7 +66,7 @@ pub(super) fn statement(server: &Server<'_>, state: &ServerState) -> Option<Stri
         "{restart}SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1, \
          GLOBAL rpl_semi_sync_master_timeout = {TIMEOUT}, \
          GLOBAL rpl_semi_sync_master_wait_no_slave = ON, \
-         GLOBAL rpl_semi_sync_master_wait_point = AFTER_COMMIT, \
+         GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, \
          GLOBAL rpl_semi_sync_master_enabled = ON"
     ))
 }
@@ -73,10 +78,12 @@ pub(super) fn note_wait(call: &Call) -> Outcome {
 }
 
 /// Waiting commits of a privileged account can take even the connection that is reserved for the
-/// agent. Only a restart can then end a wait that the cluster has given up.
+/// agent. Only a restart can then end a wait that the cluster has given up. It would not help
+/// against any other refusal.
 pub(super) fn unless_stuck(call: &Call, error: QueryError) -> QueryError {
+    let is_given_up = WAITS.exists(call) && call.context.roles.sync.is_empty();
     match error {
-        QueryError::Refused(why) if WAITS.exists(call) && call.context.roles.sync.is_empty() => {
+        QueryError::Refused(why) if is_given_up && is_server_full(&why) => {
             QueryError::Failed(format!("its commits still wait for a lost replica, because {why}"))
         }
         error => error,
@@ -88,10 +95,11 @@ fn is_waiting(state: &ServerState) -> bool {
         && state.0.number("rpl_semi_sync_master_timeout") == Some(TIMEOUT)
 }
 
-/// Reports for whom a primary's commits wait. `?` makes the cluster call `sync` again.
-pub(super) fn report(call: &Call, state: &ServerState) {
+/// Reports for whom a primary's commits wait. `?` makes the cluster call `sync` again. Returns
+/// whether every commit waits.
+pub(super) fn report(call: &Call, state: &ServerState) -> bool {
     if !is_waiting(state) {
-        return;
+        return false;
     }
     let has_other_replica = state.0.number("Rpl_semi_sync_master_clients") > Some(1);
     if has_other_replica {
@@ -99,7 +107,7 @@ pub(super) fn report(call: &Call, state: &ServerState) {
         call.channel.attribute("wrong_replica", warning);
     }
 
-    // `KILL QUERY` ends a session's wait, and its client is told of success.
+    // `KILL QUERY` ends the wait of a group of commits, and their clients are told of success.
     let expected = UNACKNOWLEDGED.get(call).unwrap_or_else(|| "0".to_owned());
     let is_reliable = !has_other_replica
         && state.0.is_on("rpl_semi_sync_master_wait_no_slave")
@@ -107,4 +115,5 @@ pub(super) fn report(call: &Call, state: &ServerState) {
     let mut others =
         call.context.roles.links().map(|(node, _)| node).filter(|it| *it != call.context.node);
     call.channel.attribute("awaits", others.next().filter(|_| is_reliable).unwrap_or("?"));
+    is_reliable
 }

@@ -30,7 +30,7 @@ impl ServerOptions {
         )
     }
 
-    fn parse<'a>(words: impl Iterator<Item = &'a str>) -> ServerOptions {
+    pub(super) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> ServerOptions {
         let option = |word: &str| {
             let (name, value) = word.split_once('=').unwrap_or((word, "ON"));
             let name = name.strip_prefix("--")?.replace('-', "_");

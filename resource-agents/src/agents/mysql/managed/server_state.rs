@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::Server;
 use super::binlog::{Log, position};
 use super::gtids::Gtids;
+use super::write_guard::EXEMPT_ACCOUNTS;
 use crate::contract::deadline::Deadline;
 use crate::replicated::QueryError;
 use crate::replicated::fields::Fields;
@@ -14,7 +15,10 @@ use crate::replicated::position::Position;
 const QUERY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', \
     'read_only', 'innodb_read_only', 'log_bin_index', 'gtid_binlog_state', 'gtid_slave_pos', \
     'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', \
-    'rpl_semi_sync_slave_enabled', 'ssl_cert', 'ssl_ca'); \
+    'rpl_semi_sync_slave_enabled', 'ssl_cert', 'ssl_ca', 'binlog_format', 'sync_binlog', \
+    'innodb_flush_log_at_trx_commit', 'expire_logs_days', 'log_slave_updates', 'event_scheduler', \
+    'gtid_strict_mode', 'bind_address', 'skip_networking', 'slave_skip_errors', 'slave_exec_mode', \
+    'slave_type_conversions', 'slave_run_triggers_for_rbr') OR Variable_name LIKE 'replicate%'; \
     SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Binlog_snapshot|Rpl_semi_sync_master)'; \
     SELECT COUNT(*) AS blocked FROM information_schema.PROCESSLIST \
     WHERE TIME > 5 AND STATE RLIKE 'free space|(backup|commit|global read) lock'; \
@@ -35,7 +39,8 @@ impl ServerState {
         statements: &str,
         deadline: Deadline,
     ) -> Result<ServerState, QueryError> {
-        server.query(&format!("{statements}; {QUERY}"), deadline).map(ServerState)
+        let exempt = format!("SELECT COUNT(*) AS exempt FROM {EXEMPT_ACCOUNTS}");
+        server.query(&format!("{statements}; {exempt}; {QUERY}"), deadline).map(ServerState)
     }
 
     pub(super) fn is_mariadb(&self) -> bool {
@@ -55,6 +60,12 @@ impl ServerState {
         (!index.is_empty()).then(|| Log { index: index.into(), server_id: self.server_id() })
     }
 
+    /// After how long the server deletes a file of its log.
+    pub(super) fn log_expiry(&self) -> Option<Duration> {
+        let days: f64 = self.0.text("expire_logs_days").parse().ok()?;
+        Duration::try_from_secs_f64(days * 86_400.0).ok().filter(|it| !it.is_zero())
+    }
+
     /// The file and the offset at which the last commit ends.
     pub(super) fn log_end(&self) -> (&str, &str) {
         (self.0.text("Binlog_snapshot_file"), self.0.text("Binlog_snapshot_position"))
@@ -68,6 +79,13 @@ impl ServerState {
     /// The host from which it is set up to replicate.
     pub(super) fn source(&self) -> Option<&str> {
         Some(self.0.text("Master_Host")).filter(|host| !host.is_empty())
+    }
+
+    /// Whether it is set up to replicate without verified TLS.
+    pub(super) fn is_unverified(&self) -> bool {
+        let is_off = |column: &&str| self.0.text(column) != "Yes";
+        self.source().is_some()
+            && ["Master_SSL_Allowed", "Master_SSL_Verify_Server_Cert"].iter().any(is_off)
     }
 
     pub(super) fn uses_gtids(&self) -> bool {

@@ -3,13 +3,17 @@
 use std::path::Path;
 use std::time::Duration;
 
+use super::filters::{self, Logged};
 use super::gtids::Gtids;
 use super::history::{History, Promotion};
-use super::launch::{DETACHED, NOT_MARIADB, RUNS_EVENTS};
+use super::launch::{self, DETACHED, NOT_MARIADB};
 use super::log_reset::LogMark;
 use super::server_state::{ACCESS_DENIED, LOG_UNAVAILABLE, ServerState};
 use super::side_directory::SideDirectory;
-use super::{Server, lost_writes, restored_data, semi_sync, switchover};
+use super::{Server, crash_recovery, divergence, events, lost_writes, required_options};
+use super::{
+    kept_logs, restored_data, semi_sync, server_log, server_report, switchover, write_guard,
+};
 use crate::agents::mysql::planned_move;
 use crate::contract::deadline::Deadline;
 use crate::replicated::certificates::CertificateFiles;
@@ -28,12 +32,21 @@ const LAST_APPLIED: Marker = Marker("last-applied");
 const CLEAN_UP: Duration = Duration::from_millis(200);
 
 pub(super) fn check(server: &Server<'_>, deadline: Deadline) -> Result<State, QueryError> {
+    let state = check_server(server, deadline);
+    server_report::report_options(server);
+    state
+}
+
+fn check_server(server: &Server<'_>, deadline: Deadline) -> Result<State, QueryError> {
     let (call, state) = (server.call, ServerState::read(server, deadline));
     let state = state.map_err(|error| semi_sync::unless_stuck(call, error))?;
     let side = server.side().map_err(|failure| QueryError::Failed(failure.reason))?;
     state.log().iter().for_each(|log| log.remember(call));
     planned_move::restore_if_abandoned(call, &server.instance);
     report_certificates(server, &state);
+    if state.is_mariadb() && !call.context.roles.urgent {
+        maintain(server, &side, &state, deadline);
+    }
 
     let promotion = call.context.roles.published.clone().map(Promotion);
     if state.is_writable() {
@@ -56,10 +69,34 @@ pub(super) fn check(server: &Server<'_>, deadline: Deadline) -> Result<State, Qu
         (Some(primary), Some(promotion))
             if is_attached(server, &state, &history, primary, &promotion) =>
         {
-            check_replica(server, &side, &state, &history, &promotion)
+            divergence::search_log(server, &side, &state, deadline);
+            check_replica(server, &side, &state, &history, &promotion, deadline)
         }
         _ => State::Detached,
     })
+}
+
+/// The work for which a failover does not wait.
+fn maintain(server: &Server<'_>, side: &SideDirectory, state: &ServerState, deadline: Deadline) {
+    let (call, is_ours) = (server.call, !server.has_ocf_name);
+    if call.context.roles.primary.is_none() {
+        // This makes `crm service init` refuse.
+        let fault = is_ours.then(|| launch::running_fault(server, state, deadline)).flatten();
+        return fault.into_iter().for_each(|why| call.channel.attribute("unfit", why));
+    }
+
+    if is_ours {
+        required_options::enforce(server, state, deadline);
+    }
+    // `mariadb-upgrade` writes as root.
+    let is_replica = call.context.other_primary().is_some() && !state.is_writable();
+    if is_ours && is_replica && !server_report::needs_upgrade(side, state) {
+        write_guard::apply(server, state, deadline);
+    }
+    kept_logs::expire(side, state);
+    server_log::rotate_if_long(server, side);
+    server_report::read_options(server, state, deadline);
+    server_report::report_upgrade(server, side, state);
 }
 
 /// Covers the server's own files, and those with which it connects to a primary.
@@ -84,18 +121,20 @@ fn check_primary(
     deadline: Deadline,
 ) -> State {
     let (call, channel) = (server.call, &server.call.channel);
+    let logged = logged(server, &state, deadline);
     if call.context.is_primary() && state.is_mariadb() {
         // The promotion does not wait for this. MariaDB 11 first waits for a pending connect.
         if state.source().is_some() {
             let _ = server.query("STOP SLAVE; RESET SLAVE ALL", deadline.at_most(CLEAN_UP));
         }
-        check_log(server, side, &mut state, promotion.as_ref(), deadline);
+        check_log(server, side, &mut state, promotion.as_ref(), logged, deadline);
 
         let history = History::read(&state, side);
         // On a full disk, the next check tries again.
         let _ = promotion.as_ref().map(|it| side.note_followed(it, history.checked.as_ref()));
         channel.attribute("data_position", history.all().count());
-        semi_sync::report(call, &state);
+        crash_recovery::prepare(side, &state, semi_sync::report(call, &state));
+        events::list(server, state.0.is_on("event_scheduler"), deadline);
         switchover::remember_replicas(call);
     }
     if let Some(text) = super::promote::published(server) {
@@ -108,20 +147,16 @@ fn check_primary(
             "writes wait for a global lock or for disk space, as `SHOW PROCESSLIST` shows".into(),
         ),
         None => Some("it writes no binary log, so set `log_bin`".into()),
-        Some(_) => write_fault(server, &state).or_else(|| disabled_events(server, deadline)),
+        Some(_) => write_fault(server, &state)
+            .or_else(|| logged.filter().map(filters::fault))
+            .or_else(|| events::fault(server, deadline)),
     };
     State::Primary { position: state.written(), fault }
 }
 
-/// A replica disables each event that it receives, and does not keep whether it was enabled.
-fn disabled_events(server: &Server<'_>, deadline: Deadline) -> Option<String> {
-    let query = "SELECT CONCAT(event_schema, '.', event_name) AS name FROM information_schema.events \
-        WHERE status = 'SLAVESIDE_DISABLED' LIMIT 1";
-    let found = RUNS_EVENTS.get(server.call).and_then(|_| server.query(query, deadline).ok())?;
-    let name = Some(found.text("name")).filter(|it| !it.is_empty())?;
-    Some(format!(
-        "the event {name} does not run since the promotion, so enable or disable it with `ALTER EVENT`"
-    ))
+/// Under the OCF name, the options are left to the operator.
+fn logged(server: &Server<'_>, state: &ServerState, deadline: Deadline) -> Logged {
+    if server.has_ocf_name { Logged::Everything } else { Logged::ask(server, state, deadline) }
 }
 
 /// Reports a reset of the binary log.
@@ -130,10 +165,12 @@ fn check_log(
     side: &SideDirectory,
     state: &mut ServerState,
     promotion: Option<&Promotion>,
+    logged: Logged,
     deadline: Deadline,
 ) {
     let last = LogMark::stored(side);
     let Some(mark) = state.log().and_then(|log| LogMark::current(side, &log, last)) else { return };
+    let mark = mark.with_filter(logged);
     if mark.reset != last.and_then(|it| it.reset) {
         // The GTIDs that it once replicated would look newer than those of the new log.
         let forget = "SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos";
@@ -189,12 +226,22 @@ fn check_replica(
     state: &ServerState,
     history: &History,
     promotion: &Promotion,
+    deadline: Deadline,
 ) -> State {
     let call = server.call;
     if lost_writes::exist(server, side, history, &history.last_shared(promotion)) {
         return needs_copy(server, &own_writes_fault(history));
     }
     let _ = side.note_followed(promotion, Some(&history.own));
+    if let Some(fault) = option_fault(server, side, state, promotion, deadline) {
+        return fault;
+    }
+    if state.0.is_on("gtid_strict_mode")
+        && !crash_recovery::lacks_own_commits(state, &state.applied_gtids(), promotion)
+        && !server.has_ocf_name
+    {
+        let _ = server.query("SET GLOBAL gtid_strict_mode = OFF", deadline);
+    }
     if let Some(fault) =
         write_fault(server, state).map(unrepairable).or_else(|| thread_fault(server, state))
     {
@@ -213,6 +260,27 @@ fn check_replica(
         history: None,
         is_caught_up,
         is_excluded: false,
+    })
+}
+
+fn option_fault(
+    server: &Server<'_>,
+    side: &SideDirectory,
+    state: &ServerState,
+    promotion: &Promotion,
+    deadline: Deadline,
+) -> Option<State> {
+    if server.has_ocf_name {
+        return None;
+    }
+    if server.requires_tls() && state.is_unverified() {
+        let fault = "it needs verified TLS, because the service has `sslrootcert`".to_owned();
+        return Some(State::Faulty { fault, is_repairable: true });
+    }
+    let filter = divergence::filter_fault(side, state, promotion).map(unrepairable);
+    filter.or_else(|| Some(needs_copy(server, &divergence::reason(side)?))).or_else(|| {
+        // As the primary, it would leave out writes.
+        logged(server, state, deadline).filter().map(filters::fault).map(unrepairable)
     })
 }
 

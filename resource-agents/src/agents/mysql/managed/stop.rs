@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::Server;
 use super::binlog::{FileHeader, Log, position};
 use super::history::Promotion;
+use super::launch::RUNS_EVENTS;
 use super::log_reset::LogMark;
+use super::{Server, events};
 use crate::agents::mysql::stop;
 use crate::contract::Outcome;
 use crate::contract::deadline::Pause;
@@ -51,6 +52,7 @@ enum Commits {
 
 fn close_to_writes(server: &Server<'_>) -> Result<Commits, QueryError> {
     let deadline = server.call.context.deadline;
+    events::list(server, RUNS_EVENTS.exists(server.call), deadline);
     let query = |statements: &str| server.query(statements, deadline.at_most(QUERY_TIME));
     let mut waiting = query(&format!("{READ_ONLY}; {WAITING}")).or_else(|_| {
         // A long statement or a table lock is in the way.
@@ -84,7 +86,7 @@ pub(super) fn report_final_position(server: &Server<'_>) {
     }
 
     let newest = side.work("read the binary log", || {
-        let file = log.files(&side.datadir)?.pop().unwrap_or_default();
+        let file = log.newest(&side.datadir)?;
         Ok((FileHeader::read(&file)?.is_closed, file.metadata()?.len(), file))
     });
     let (name, end) = match &newest {

@@ -1,7 +1,6 @@
 //! Where the server's standard error goes. The log has to outlast the server, because it explains a crash.
 
 use std::fs::{self, File};
-use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -37,16 +36,9 @@ fn own(instance: &Instance) -> PathBuf {
     SideDirectory::of(instance).join("server.log")
 }
 
-/// Rotates the file in the side directory, which `logrotate` does not know. The server keeps it open.
+/// Rotates the file in the side directory.
 pub(crate) fn rotate_if_long(instance: &Instance) {
-    let path = own(instance);
-    if fs::metadata(&path).is_ok_and(|file| file.len() > MAX_SIZE) {
-        let _ = settings::as_owner(instance, || -> io::Result<()> {
-            // On a full disk the copy fails, and the truncation makes room.
-            let _ = fs::copy(&path, path.with_extension("log.1"));
-            File::options().write(true).open(&path)?.set_len(0)
-        });
-    }
+    let _ = settings::as_owner(instance, || output::rotate_if_long(&own(instance)));
 }
 
 /// Keeps the file in the state directory, which a stop or a start would remove.
@@ -58,4 +50,3 @@ pub(crate) fn keep_last_output(call: &Call) {
 
 /// The name of the log file among those that were taken over.
 pub(super) const TAKEN_OVER: &str = "log_file";
-const MAX_SIZE: u64 = 16 * 1024 * 1024;
