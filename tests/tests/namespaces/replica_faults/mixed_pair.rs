@@ -62,6 +62,27 @@ fn mariadb_switches_over_between_the_releases() {
 
 #[test]
 #[ignore = "takes minutes: tests/run replicas"]
+fn mariadb_servers_that_0_6_0_has_started_get_their_options_and_lose_no_row() {
+    let (kind, agent) = (Kind::Mariadb, Agent::BuiltIn(SyncMode::On));
+    let (mut trial, _) = released_pair("CRM_RELEASED_0_6", kind, agent, "");
+    trial.wait_replica("beta", LIMIT);
+
+    let query = "SELECT @@global.binlog_format, @@rpl_semi_sync_master_wait_point";
+    for node in ["beta", "alpha"] {
+        trial.change_program(node, &crm_program());
+    }
+    trial.wait("the primary has its options", LIMIT, |lab| {
+        kind.ask(lab, "alpha", query).as_deref() == Some("ROW\tAFTER_SYNC\n")
+    });
+    trial.wait("the replica asks for a restart", LIMIT, |lab| {
+        lab.node("alpha").run("crm", &["status"]).stdout.contains("log_slave_updates")
+    });
+    trial.take(Step::PowerCut, Link::JustBroken(Break::Silent));
+    trial.take(Step::Migrate, Link::Connected);
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run replicas"]
 fn redis_switches_over_between_the_releases() {
     there_and_back(Kind::Redis, ["beta", "alpha"]);
     there_and_back(Kind::Redis, ["alpha", "beta"]);

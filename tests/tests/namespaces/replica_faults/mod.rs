@@ -1,6 +1,7 @@
 //! Faults and commands on MariaDB and Redis, while a client writes.
 //!
-//! The judge compares the client's acknowledgements with the rows in the servers:
+//! The judge compares the client's acknowledgements with the rows in the servers. On MariaDB, a
+//! row that another session has read counts as acknowledged.
 //!
 //! - Only the primary's death may lose rows, and only those that the replica had not shown before.
 //!   With `sync: on`, nothing may.
@@ -157,7 +158,9 @@ impl Trial {
     }
 
     fn expected(&self) -> SortedSet<u64> {
-        &self.writer.acknowledged() - &self.lost
+        let mut rows = self.writer.acknowledged();
+        rows.extend(self.writer.read());
+        &rows - &self.lost
     }
 
     /// Waits until the replica counts and receives new rows. Returns the rows that it has shown.
@@ -339,6 +342,7 @@ impl Trial {
                 self.lab.logs()
             );
         }
+        assert!(self.kind == Kind::Redis || !self.writer.read().is_empty(), "no row was read");
         self.lost.extend(&missing);
 
         if let Link::JustBroken(how) | Link::KnownBroken(how) = link {

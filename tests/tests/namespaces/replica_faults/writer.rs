@@ -1,5 +1,6 @@
 //! A client that writes numbered rows through the cluster's address, and remembers which of them
-//! were acknowledged. It knows nothing about the cluster.
+//! were acknowledged. It knows nothing about the cluster. On MariaDB, a second session keeps
+//! reading the newest row, which may still wait for its acknowledgement.
 
 use super::servers::Kind;
 use crate::support::WEB;
@@ -16,34 +17,63 @@ pub(super) const ROWS_IN_TWO_SECONDS: u64 = 2000 / PAUSE.as_millis() as u64;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes until it is dropped.
-pub(super) struct Writer(Arc<Mutex<SortedSet<u64>>>);
+pub(super) struct Writer {
+    acknowledged: Arc<Mutex<SortedSet<u64>>>,
+    read: Arc<Mutex<SortedSet<u64>>>,
+}
 
 impl Writer {
     pub(super) fn start(lab: &Laboratory, kind: Kind) -> Writer {
-        let writer = Writer(Arc::default());
-        let (acknowledged, process) = (Arc::downgrade(&writer.0), lab.client_process());
-        let work = move || {
-            let (mut number, mut connection) = (0, None);
-            while let Some(acknowledged) = acknowledged.upgrade() {
-                number += 1;
-                connection = connection
-                    .or_else(|| connect(kind).ok())
-                    .filter(|it| write(kind, it, number).is_ok());
-                acknowledged.lock().expect("the rows").extend(connection.as_ref().map(|_| number));
-                std::thread::sleep(PAUSE);
-            }
-        };
-        std::thread::spawn(move || in_network_of(process, work));
-        writer
+        let mut number = 0;
+        let acknowledged = repeat(lab, kind, move |stream| {
+            number += 1;
+            write(kind, stream, number).map(|()| number)
+        });
+        let read =
+            if kind == Kind::Mariadb { repeat(lab, kind, newest_row) } else { Arc::default() };
+        Writer { acknowledged, read }
+    }
+
+    pub(super) fn read(&self) -> SortedSet<u64> {
+        self.read.lock().expect("the rows").clone()
     }
 
     pub(super) fn acknowledged(&self) -> SortedSet<u64> {
-        self.0.lock().expect("the rows").clone()
+        self.acknowledged.lock().expect("the rows").clone()
     }
 
     pub(super) fn count(&self) -> usize {
-        self.0.lock().expect("the rows").len()
+        self.acknowledged.lock().expect("the rows").len()
     }
+}
+
+/// Collects the row of each request that succeeds, until the result is dropped.
+fn repeat(
+    lab: &Laboratory,
+    kind: Kind,
+    mut request: impl FnMut(&TcpStream) -> io::Result<u64> + Send + 'static,
+) -> Arc<Mutex<SortedSet<u64>>> {
+    let rows = Arc::<Mutex<SortedSet<u64>>>::default();
+    let (wanted, process) = (Arc::downgrade(&rows), lab.client_process());
+    let work = move || {
+        let mut connection = None;
+        while let Some(rows) = wanted.upgrade() {
+            connection = connection.or_else(|| connect(kind).ok());
+            let row = connection.as_ref().and_then(|it| request(it).ok());
+            connection = connection.filter(|_| row.is_some());
+            rows.lock().expect("the rows").extend(row);
+            std::thread::sleep(PAUSE);
+        }
+    };
+    std::thread::spawn(move || in_network_of(process, work));
+    rows
+}
+
+fn newest_row(stream: &TcpStream) -> io::Result<u64> {
+    mysql_send(stream, 0, b"\x03SELECT MAX(number) FROM shop.orders")?;
+    // The number of columns, the column, a separator, the row and its end.
+    let packets: Vec<_> = (0..5).map(|_| mysql_packet(stream)).collect::<io::Result<_>>()?;
+    String::from_utf8_lossy(&packets[3][1..]).parse().map_err(io::Error::other)
 }
 
 pub(super) fn connect(kind: Kind) -> io::Result<TcpStream> {
@@ -80,10 +110,14 @@ fn redis_request(mut stream: &TcpStream, command: &str, expected: &str) -> io::R
     if answer.trim_end() == expected { Ok(()) } else { Err(io::Error::other(answer)) }
 }
 
-/// Succeeds if the server answers with OK.
-fn mysql_request(mut stream: &TcpStream, sequence: u8, body: &[u8]) -> io::Result<()> {
+fn mysql_send(mut stream: &TcpStream, sequence: u8, body: &[u8]) -> io::Result<()> {
     let length = u8::try_from(body.len()).map_err(io::Error::other)?;
-    stream.write_all(&[&[length, 0, 0, sequence], body].concat())?;
+    stream.write_all(&[&[length, 0, 0, sequence], body].concat())
+}
+
+/// Succeeds if the server answers with OK.
+fn mysql_request(stream: &TcpStream, sequence: u8, body: &[u8]) -> io::Result<()> {
+    mysql_send(stream, sequence, body)?;
     match mysql_packet(stream)?.as_slice() {
         [0, ..] => Ok(()),
         answer => Err(io::Error::other(String::from_utf8_lossy(answer))),
