@@ -161,6 +161,9 @@ pub(crate) struct ReplicaController {
     /// The executor's `stop` has succeeded. Its answer waits for a status check, so that the
     /// coordinator learns the primary's final position no later than its stop.
     demoted: bool,
+    /// R30: the primary was down while the cluster left it alone, as in a maintenance. An operator
+    /// may have restored its data since the last status check.
+    was_left_stopped: bool,
     open: Option<OpenCall>,
     /// `None` before the first status check.
     copy: Option<CopyReport>,
@@ -213,7 +216,7 @@ pub(crate) struct ReplicaController {
 hash_by!(ReplicaController: asked demoted open copy stale next_check feed follows catching_up role
     tries retry_at progress restarted rollback promotion_checks data_check;
     without service peers addresses spec pause lead fresh_at stalled failed_checks failure starts
-    may_reopen start_due outputs silence unreported is_connecting commits_wait);
+    may_reopen start_due outputs silence unreported is_connecting commits_wait was_left_stopped);
 
 impl ReplicaController {
     pub(crate) fn new(now: Time, service: &Service) -> ReplicaController {
@@ -224,6 +227,7 @@ impl ReplicaController {
             spec: Arc::new(service.server()),
             asked: None,
             demoted: false,
+            was_left_stopped: false,
             open: None,
             copy: None,
             stale: true,

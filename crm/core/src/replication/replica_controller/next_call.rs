@@ -30,6 +30,9 @@ impl ReplicaController {
             (self.pause, self.next_check) = (EAGER, self.next_check.min(orders.now + EAGER));
         }
         self.take_result(orders);
+        self.was_left_stopped = orders.granted
+            && self.server() == Server::Stopped
+            && (self.was_left_stopped || !orders.may_stop);
         // A planned stop of a standby that works is no part of a restart loop.
         if !orders.wanted && self.tries == 0 {
             (self.starts, self.retry_at) = (0, self.retry_at.min(orders.now));

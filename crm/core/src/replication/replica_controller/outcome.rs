@@ -28,8 +28,9 @@ impl ReplicaController {
         let stops = matches!(call.action, Action::Stop | Action::Demote);
         let done =
             result.outcome == OpOutcome::Done || (stops && result.outcome == OpOutcome::NotRunning);
+        let may_have_changed = self.server() != Server::Stopped || self.was_left_stopped;
         let reads_final_position =
-            stops && done && self.successor_needs_end(orders) && self.server() != Server::Stopped;
+            stops && done && self.successor_needs_end(orders) && may_have_changed;
         (self.stale, self.pause, self.stalled, self.silence) = (true, EAGER, None, None);
         match call.action {
             Action::Start if done && call.asked && !call.cancelled => {
