@@ -59,7 +59,9 @@ impl Executor {
     pub(crate) fn follow_edits(&mut self, record: &Record) {
         let is_forced = record.is_edit_forced();
         for (id, group) in &mut self.groups {
-            group.awaits_handover = record.awaited_handover(id).is_some();
+            // A service waits on each node by itself, which its wanted state takes care of.
+            group.awaits_handover =
+                !self.services.contains(id) && record.awaited_handover(id).is_some();
             group.may_stop_together = record.may_stop_together(id);
             group.awaits_other_stops = record.awaited_stop(id).is_some();
             group.fallback.definition = record.last_ran.get(id).filter(|_| !is_forced).cloned();

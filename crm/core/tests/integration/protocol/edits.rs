@@ -214,6 +214,18 @@ fn r34_all_that_is_removed_stops_before_anything_starts_across_agents_and_servic
 }
 
 #[test]
+fn r34_an_added_service_waits_for_a_removed_one_only_on_its_own_node() {
+    let mut lab = checked("device a b c | s:of=x#1:everywhere", &NODES);
+    apply(&mut lab, "b", 1, "device a b c | t:of=v#2:everywhere u:of=w#3:everywhere");
+    checking(&mut lab, &NODES, 3);
+    assert_eq!(lab.holders("x").len(), 2, "{:#?}", lab.log);
+    assert_eq!(lab.holders("v"), lab.holders("w"), "{:#?}", lab.log);
+
+    checking(&mut lab, &NODES, 40);
+    assert_eq!([lab.holders("v"), lab.holders("w")], [NODES; 2], "{:#?}", lab.log);
+}
+
+#[test]
 fn r34_a_group_that_the_edit_does_not_touch_does_not_wait() {
     let mut lab = settled("device a b c | g@a:of=k,x h@b:of=y other@c,b:of=z");
     ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
