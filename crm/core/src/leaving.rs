@@ -249,6 +249,7 @@ impl Leaving {
     }
 
     /// R47: the time for which the coordinator keeps a group here does not count against its stop.
+    /// Nor does the time for which a standby waits for its primary's stop (R14).
     fn wait_for_copies(&mut self, view: View<'_>, local: &LocalGroups, out: &mut Outbox<Effect>) {
         let (Some(limit), now) = (self.waits_until, view.env.now) else { return };
         let is_kept = view.applied().is_some_and(|applied| {
@@ -258,7 +259,7 @@ impl Leaving {
                     && local.executor().phase(&group.id) == GroupPhase::Running
             })
         });
-        if is_kept {
+        if is_kept || local.keeps_a_standby(view) {
             self.until = self.until.max(Some(now.min(limit) + longest_stop(view) + MARGIN));
         }
 

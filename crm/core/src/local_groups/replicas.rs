@@ -1,13 +1,14 @@
 //! Connects the node to the controllers of its managed services: it gives them their orders and
 //! routes their outputs.
 
+use super::shutdown::shutdown_wants_stop;
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
 use crate::data::operation::OpResult;
 use crate::data::output::Output;
 use crate::data::packet::GroupPhase;
 use crate::data::record::{GrantState, Record};
-use crate::data::replication::{CopyReport, PRIMARY, Progress, STANDBY};
+use crate::data::replication::{CopyReport, PRIMARY, Progress, STANDBY, Server};
 use crate::env::Env;
 use crate::execution::{ExecuteInput, ExecuteOutput};
 use crate::model::{Cluster, Group, SERVER};
@@ -158,6 +159,28 @@ impl LocalGroups {
         for_executor
     }
 
+    /// Whether this node leaves, and keeps a standby running for the last writes of its primary.
+    pub(crate) fn keeps_a_standby(&self, view: View<'_>) -> bool {
+        self.controllers.copies.keys().any(|id| self.awaits_last_writes(view, id))
+    }
+
+    /// R14: when both nodes shut down, the standby stops after the primary, so that either can
+    /// return alone. A primary that leaves at the same moment is known to do so by the time this
+    /// node's own request is granted.
+    fn awaits_last_writes(&self, view: View<'_>, id: &ServiceId) -> bool {
+        let Some(applied) = view.applied().filter(|_| self.waits_for_copies) else { return false };
+        let copy = self.controllers.copies.get(id);
+        let streams = copy.is_some_and(|copy| copy.server == Server::Standby && copy.streams);
+        let awaits_answer = !applied.record.intents.leaving.contains(&view.env.id)
+            && view.lease_holds()
+            && !shutdown_wants_stop(view);
+        let may_stop_too = |primary: &NodeId| {
+            view.peers().get(primary).is_some_and(|peer| peer.alive)
+                && (awaits_answer || view.is_leaving(primary))
+        };
+        streams && applied.record.owner(&GroupId::new(id.as_str())).is_some_and(may_stop_too)
+    }
+
     /// Whether the configuration still has the service, and the orders for its controller.
     fn orders<'a>(
         &'a self,
@@ -202,6 +225,7 @@ impl LocalGroups {
                         GroupPhase::Running | GroupPhase::Stopping
                     )
             });
+        let outlasts_primary = !gives_way && self.awaits_last_writes(view, id);
         let granted = record.owner(group) == Some(own) && !gives_way;
         let primary = ledger.and_then(|ledger| view.peers().get(&ledger.primary));
         let peers = service
@@ -228,12 +252,15 @@ impl LocalGroups {
                 true => self.executor.phase(group),
                 false => GroupPhase::Stopped,
             },
-            may_start: hands_on && view.applied().is_some() && view.lease_holds(),
+            may_start: hands_on
+                && !outlasts_primary
+                && view.applied().is_some()
+                && view.lease_holds(),
             may_stop: gives_way || (hands_on && (view.applied().is_some() || leaves)),
             wanted: member
                 && !stopped
                 && !restarts
-                && (drains || !(leaves || intents.standby.contains(own))),
+                && (drains || outlasts_primary || !(leaves || intents.standby.contains(own))),
             may_restart,
             primary_heard: primary.is_some_and(|peer| peer.alive),
             writers_here: is_here(PRIMARY),

@@ -58,10 +58,10 @@ pub(super) fn note_primary_report(
         service.nodes.contains(node) && !done
     });
 
+    let is_absent =
+        |node: &NodeId| matches!(nodes.get(node), Some(NodeSituation::Lost | NodeSituation::Gone));
     let is_away = |ledger: &Ledger, node: &NodeId| {
-        matches!(nodes.get(node), Some(NodeSituation::Lost | NodeSituation::Gone))
-            || ledger.renew.contains_key(node)
-            || !copy_of(node).is_none_or(runs)
+        is_absent(node) || ledger.renew.contains_key(node) || !copy_of(node).is_none_or(runs)
     };
     let is_asynchronous = |node: &NodeId| service.policy.asynchronous.contains(node);
     // A primary with a score does not report its standbys, so each one's own report counts.
@@ -81,6 +81,11 @@ pub(super) fn note_primary_report(
         }
     }
 
+    // R14: a primary that shuts down without a successor is about to stop. Its last commits would
+    // gain little by not waiting, and a standby that stays in sync can return alone.
+    let is_ending = next.intents.leaving.contains(&ledger.primary)
+        && service.nodes.iter().all(|node| is_absent(node) || next.intents.empties(node));
+
     let mut recovered = Vec::new();
     for (node, stream) in streams.iter().filter(|(node, _)| service.nodes.contains(node)) {
         let replaced = ledger.standbys.keys().any(|other| {
@@ -97,9 +102,13 @@ pub(super) fn note_primary_report(
             ledger.names.insert(node.clone(), next.stamp);
         }
 
+        let is_kept = is_ending && ledger.standing(node) == Some(SyncState::InSync);
+        let sync = match service.sync {
+            SyncMode::On if is_kept => SyncMode::Required,
+            configured => configured,
+        };
         let known = ledger.standbys.remove(node);
-        let settled =
-            settle(service.sync, known, evidence, next.stamp).filter(|_| !is_asynchronous(node));
+        let settled = settle(sync, known, evidence, next.stamp).filter(|_| !is_asynchronous(node));
         if let Some(standby) = settled {
             ledger.standbys.insert(node.clone(), standby);
         }

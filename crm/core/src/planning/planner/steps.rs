@@ -70,6 +70,11 @@ impl Planner {
         let planned = planned_cluster(view.env, current, next);
         let scene = Scene { view, local, cluster: planned.as_ref().unwrap_or(in_force) };
 
+        // A node that was elected while it leaves would otherwise plan one record as if it stayed.
+        if view.members.is_leaving() && scene.cluster.node(&view.env.id).is_some() {
+            next.intents.leaving.insert(view.env.id.clone());
+        }
+
         // An edit comes first, because the other steps know a renamed group only by its new name.
         if planned.is_some() {
             let changed = carry_over(view, next, in_force, scene.cluster);

@@ -108,6 +108,51 @@ fn the_successor_of_a_primary_that_shuts_down_does_not_wait_for_the_dead_time() 
     }
 }
 
+fn shut_down(lab: &mut Lab, node: &str) {
+    lab.handle(&node.into(), Input::Shutdown { how: Shutdown::Leave });
+}
+
+/// Waits for the end of both daemons, and switches only the standby's machine on again.
+#[track_caller]
+fn assert_standby_returns_alone(lab: &mut Lab) {
+    until(lab, |lab| ["a", "b"].iter().all(|it| lab.machines[&(*it).into()].node.is_none()));
+    ["a", "b"].iter().for_each(|node| lab.crash(&(*node).into()));
+    lab.boot(&"b".into());
+    lab.run(Span::secs(40));
+    assert_eq!(lab.primaries("db"), ["b"], "{:#?}", lab.log);
+    once(lab);
+}
+
+#[test]
+fn r14_a_standby_stops_after_its_primary_when_the_site_shuts_down() {
+    for (sync, order) in [("on", ["a", "b"]), ("on", ["b", "a"]), ("off", ["b", "a"])] {
+        let mut lab = served(&format!("device a b witness | db@a,b:sync={sync}"));
+        order.iter().for_each(|node| shut_down(&mut lab, node));
+        until(&mut lab, |lab| lab.holders("db").len() < 2);
+        assert_eq!(lab.holders("db"), ["b"], "sync={sync}: {:#?}", lab.log);
+        assert_standby_returns_alone(&mut lab);
+    }
+}
+
+#[test]
+fn r14_a_standby_that_shuts_down_alone_waits_for_nothing() {
+    let mut lab = served("device a b witness | db@a,b:sync=on");
+    shut_down(&mut lab, "b");
+    let took = until(&mut lab, |lab| logged(lab, "left in order") == 1);
+    assert!(took < Span::millis(500), "{took}\n{:#?}", lab.log);
+    until(&mut lab, |lab| awaited_by_a(lab).is_empty());
+    assert_eq!(lab.primaries("db"), ["a"]);
+}
+
+#[test]
+fn r14_a_standby_that_fails_during_the_shutdown_of_its_primary_stays_in_sync() {
+    let mut lab = served("device a b witness | db@a,b:sync=on");
+    lab.crash(&"b".into());
+    shut_down(&mut lab, "a");
+    assert_standby_returns_alone(&mut lab);
+    assert_eq!(logged(&lab, "is not in sync"), 0, "{:#?}", lab.log);
+}
+
 #[test]
 fn the_primary_stays_on_a_node_in_standby_until_its_standby_is_in_sync() {
     let mut lab = served(PAIR);
