@@ -5,6 +5,7 @@
 //!   command line read it.
 //! - [`contract`] defines what every agent implements: actions, exit codes, parameters, descriptor 3.
 //! - [`conformance`] tests any agent against that contract.
+//! - [`copy_channel`] carries a copy of a database from one node's agent to another's.
 //! - [`agents::drbd`] queries DRBD's tools on this machine.
 //! - [`health_checks`] sends the daemon's HTTP checks, and runs its check commands as another user.
 //! - [`init_script`] analyses an init script without running it.
@@ -18,6 +19,7 @@ pub mod agents;
 pub mod confinement;
 pub mod conformance;
 pub mod contract;
+pub mod copy_channel;
 pub mod health_checks;
 pub mod init_script;
 pub mod ocf;

@@ -77,6 +77,8 @@ pub enum Request {
     PreviousConfigChunk { node: NodeId, report: u64, offset: usize },
     /// The same for that node's answer to a step of `crm drbd create`. Only `crm` reads `order`.
     VolumeStep { node: NodeId, report: u64, offset: usize, order: String },
+    /// An agent asks that node's agent for a copy of a database. Only the daemons read `order`.
+    CopySource { node: NodeId, report: u64, order: String },
     /// Which daemon this is.
     Version,
     /// List the clusters that a witness serves. Only a witness answers this request.
@@ -115,6 +117,7 @@ impl Request {
             Request::RotateKeys { .. }
             | Request::RevisionText { .. }
             | Request::PreviousConfigChunk { .. }
+            | Request::CopySource { .. }
             | Request::VolumeStep { .. } => Right::Configure,
             Request::Command(command)
                 if matches!(**command, Command::Apply { .. } | Command::Reboot { .. }) =>
@@ -169,6 +172,7 @@ impl Request {
             | Request::Precheck { node, .. }
             | Request::ReportChunk { node, .. }
             | Request::VolumeStep { node, .. }
+            | Request::CopySource { node, .. }
             | Request::PreviousConfigChunk { node, .. } => {
                 vec![node.as_str()]
             }

@@ -137,7 +137,7 @@ fn config(url: &Uri, verify_tls: bool, timeout: Duration) -> ConfigBuilder<Agent
     deprecated,
     reason = "ring has no post-quantum key exchange, but is our one source of cryptography"
 )]
-fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 

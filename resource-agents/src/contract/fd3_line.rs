@@ -7,6 +7,8 @@ use std::path::PathBuf;
 /// One line from an agent to the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Line {
+    /// The same as `Progress`, and the timeout of a service's start begins anew.
+    Advance(String),
     /// A fact about the resource: lag, score, role.
     Attribute {
         /// One word.
@@ -45,6 +47,7 @@ impl Line {
         let (word, rest) = line.trim().split_once(' ')?;
         let rest = rest.trim();
         Some(match word {
+            "advance" => Line::Advance(rest.to_owned()),
             "attribute" => {
                 let (name, value) = rest.split_once(' ').unwrap_or((rest, ""));
                 Line::Attribute { name: name.to_owned(), value: value.trim().to_owned() }
@@ -81,6 +84,7 @@ impl Watch {
 impl fmt::Display for Line {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = match self {
+            Line::Advance(text) => format!("advance {text}"),
             Line::Attribute { name, value } => format!("attribute {name} {value}"),
             Line::Progress(text) => format!("progress {text}"),
             Line::Reason(text) => format!("reason {text}"),

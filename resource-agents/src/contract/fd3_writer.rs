@@ -44,6 +44,16 @@ impl Channel {
         self.send(&Line::Progress(text));
     }
 
+    /// The same without the standard error, for a line that is repeated.
+    pub(crate) fn status_line(&self, text: impl Display) {
+        self.send(&Line::Progress(text.to_string()));
+    }
+
+    /// Reports progress that gives the start of a service its whole timeout again.
+    pub(crate) fn advance(&self, text: impl Display) {
+        self.send(&Line::Advance(text.to_string()));
+    }
+
     /// A fact about the resource.
     pub(crate) fn attribute(&self, name: &str, value: impl Display) {
         if name == "degraded" {

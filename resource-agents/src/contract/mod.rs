@@ -17,6 +17,7 @@ use std::time::Duration;
 use nix::libc::{EDQUOT, EMFILE, ENFILE, ENOBUFS, ENOMEM, ENOSPC};
 
 pub use crate::contract::fd3_line::{Line, Watch};
+pub use crate::contract::roles::DAEMON_SOCKET;
 
 use crate::contract::absent_parts::AbsentParts;
 use crate::contract::deadline::Deadline;
@@ -180,6 +181,18 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    /// Reports that long work has advanced, and returns the same call with its whole time again.
+    pub(crate) fn advanced(&self, text: &str) -> Call {
+        self.channel.advance(text);
+        let deadline = Deadline::from_timeout(self.context.timeout);
+        Call {
+            action: self.action,
+            parameters: self.parameters.clone(),
+            context: Context { deadline, ..self.context.clone() },
+            channel: self.channel.duplicate(),
+        }
+    }
+
     /// The same call for one of several programs that make up the resource, with its own state
     /// files.
     pub(crate) fn part(&self, name: &str) -> Call {
@@ -205,6 +218,7 @@ pub(crate) struct Context {
     pub(crate) resource: String,
     pub(crate) node: String,
     pub(crate) deadline: Deadline,
+    pub(crate) timeout: Duration,
     /// See [`Context::probe_deadline`].
     pub(crate) was_slow: bool,
     pub(crate) state_dir: PathBuf,
@@ -285,6 +299,7 @@ impl Context {
             resource,
             node: variable("CRM_NODE").unwrap_or_default(),
             deadline: Deadline::from_timeout(timeout),
+            timeout,
             was_slow: false,
             is_planned_stop: variable("CRM_PLANNED_STOP").as_deref() == Some("yes"),
             state_dir: variable("CRM_STATE_DIR")

@@ -4,6 +4,9 @@ use crm_collections::SortedMap;
 
 use super::{Context, Failure};
 
+/// The variable in which a service's agent finds its daemon's control socket.
+pub const DAEMON_SOCKET: &str = "CRM_ROLE_DAEMON";
+
 /// From `CRM_ROLE_PRIMARY` and related variables. Without them, the agent runs a standalone server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Roles {
@@ -37,6 +40,8 @@ pub(crate) struct Roles {
     pub(crate) settings: SortedMap<String, String>,
     /// `hba` of the service, one rule a line.
     pub(crate) hba: Option<String>,
+    /// The control socket of the daemon that has made the call.
+    pub(crate) daemon_socket: Option<String>,
 }
 
 impl Roles {
@@ -51,6 +56,7 @@ impl Roles {
         Roles {
             addresses: addresses.split_whitespace().flat_map(str::parse).collect(),
             settings: settings.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+            daemon_socket: given(DAEMON_SOCKET),
             hba: given("CRM_ROLE_HBA"),
             names: names.map(|(node, name)| (node.to_owned(), name.to_owned())).collect(),
             primary: given("CRM_ROLE_PRIMARY"),

@@ -196,6 +196,7 @@ impl Daemon {
         cluster.nodes.iter().for_each(|node| self.note_instance(&node.id));
         self.parts.connections.configure(cluster);
         self.parts.network.configure(cluster);
+        self.parts.node_requests.configure(cluster);
         self.parts.witness_store.configure(cluster);
         self.stall_monitor.configure(&cluster.timing, &self.parts.to_loop);
         self.stale.configure(&self.id, cluster);

@@ -9,6 +9,7 @@ use crate::config::unapplied_config::ConfigFile;
 use crate::connections::Connections;
 use crate::control::{ControlSocket, ControlState};
 use crate::event_log::EventLog;
+use crate::executor::AgentPaths;
 use crate::fencing::watchdog::Watchdog;
 use crate::file_thread::FileThread;
 use crate::history::History;
@@ -151,7 +152,11 @@ fn parts(
         maintenance: MaintenanceTimer::open(&options.run),
         network: super::known_network::KnownNetwork::new(&options.state),
         revisions: crate::config::revisions::Revisions::load(&options.state, checked.stored.store),
-        node_requests: NodeRequests::new(options, &to_loop),
+        node_requests: NodeRequests::new(
+            options,
+            AgentPaths::new(options, checked.id.as_str())?,
+            &to_loop,
+        ),
         shared,
         events,
         to_loop,

@@ -27,7 +27,7 @@ pub(crate) use cleanup::unkillable::Unkillable;
 pub(crate) use journal::{CallKind, Journal, JournalEntry};
 pub(crate) use launch::cgroup::Parent as CgroupParent;
 pub(crate) use launch::child::{AwaitedChildren, ExitReason, Launch};
-pub(crate) use launch::command_line::AgentPaths;
+pub(crate) use launch::command_line::{AgentPaths, call as agent_call};
 pub(crate) use launch::concurrency_limit::ConcurrencyLimit;
 pub(crate) use launch::environment::{self, TOKEN, clean as clean_environment};
 pub(crate) use launch::spawn_retry;
@@ -355,6 +355,7 @@ async fn launch_call(
     let _ = context.journal.begin(&entry);
 
     step(operation, "is spawned");
+    running.output.fd3.may_advance = action == Action::Start && operation.word.roles.is_some();
     let _reporter = progress_events::report(context, operation, &running.output.fd3.progress);
     let ended = running.wait(timeout, cancellation(cancelled));
     let ended = match ended.await {

@@ -17,6 +17,7 @@ pub(crate) fn paths(dir: &Path) -> AgentPaths {
         agents_dir: dir.to_owned(),
         ocf_root: dir.to_owned(),
         agent_state_dir: dir.to_owned(),
+        control_socket: dir.join("crmd.sock"),
         agent_program: "/proc/self/exe".into(),
         lsb_dir: dir.to_owned(),
         heartbeat_dir: dir.to_owned(),

@@ -17,6 +17,8 @@ pub(crate) enum Part {
     PreviousConfig,
     /// The answer to the order in the question.
     VolumeStep,
+    /// Where an agent waits to send a copy of a database.
+    CopySource,
 }
 
 impl Part {
@@ -26,6 +28,7 @@ impl Part {
             Part::Report => 4,
             Part::PreviousConfig => CHANGES_MINOR,
             Part::VolumeStep => 6,
+            Part::CopySource => 9,
         }
     }
 }

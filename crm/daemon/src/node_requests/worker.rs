@@ -2,11 +2,13 @@
 //! questions arrive.
 
 use super::message::{Message, Outgoing, Part, Place};
-use super::volume_step;
+use super::{copy_source, volume_step};
 use crate::agent_program::AgentProgram;
 use crate::event_sender::EventSender;
+use crate::executor::AgentPaths;
 use crate::support_report::ReportSource;
 use crm_api::{PreviousConfig, ReportChunk};
+use crm_core::model::Cluster;
 use crm_core::types::id::NodeId;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,14 +28,21 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Enough to parse the most deeply nested configuration that is allowed.
 const STACK_BYTES: usize = 2 * 1024 * 1024;
 
-/// The asking node, the chunk, the order if any, and this node's previous configuration at that
-/// time.
-type Question = (NodeId, Place, Option<String>, Option<Arc<PreviousConfig>>);
+#[derive(Clone, Debug)]
+pub(crate) struct Question {
+    pub(crate) from: NodeId,
+    pub(crate) place: Place,
+    pub(crate) order: String,
+    /// This node's configurations at the time of the question.
+    pub(crate) cluster: Option<Arc<Cluster>>,
+    pub(crate) previous: Option<Arc<PreviousConfig>>,
+}
 
 #[derive(Debug)]
 pub(crate) struct Worker {
     source: ReportSource,
     program: AgentProgram,
+    paths: AgentPaths,
     to_loop: EventSender<Outgoing>,
     questions: Option<SyncSender<Question>>,
 }
@@ -42,9 +51,10 @@ impl Worker {
     pub(crate) fn new(
         source: ReportSource,
         program: AgentProgram,
+        paths: AgentPaths,
         to_loop: EventSender<Outgoing>,
     ) -> Worker {
-        Worker { source, program, to_loop, questions: None }
+        Worker { source, program, paths, to_loop, questions: None }
     }
 
     /// Never blocks.
@@ -57,7 +67,8 @@ impl Worker {
         let _ = sender.try_send(question);
         let (source, program, to_loop) = (self.source.clone(), self.program, self.to_loop.clone());
         let thread = std::thread::Builder::new().name("crmd-report".to_owned());
-        let work = move || answer(&questions, &source, program, &to_loop);
+        let paths = self.paths.clone();
+        let work = move || answer(&questions, &source, program, &paths, &to_loop);
         let started = crate::realtime::spawn(thread.stack_size(STACK_BYTES), work);
         self.questions = started.ok().map(|_| sender);
     }
@@ -67,30 +78,33 @@ fn answer(
     questions: &Receiver<Question>,
     source: &ReportSource,
     program: AgentProgram,
+    paths: &AgentPaths,
     to_loop: &EventSender<Outgoing>,
 ) {
     let mut parts: VecDeque<(Place, String)> = VecDeque::new();
-    while let Ok((from, place, order, previous)) = questions.recv_timeout(IDLE) {
+    while let Ok(Question { from, place, order, cluster, previous }) = questions.recv_timeout(IDLE)
+    {
         let start = Place { offset: 0, ..place };
-        if place == start && parts.iter().all(|(known, _)| *known != start) {
+        let is_new = place == start && parts.iter().all(|(known, _)| *known != start);
+        if is_new {
             let text = match place.part {
                 Part::Report => source.collect_as_json(),
-                Part::VolumeStep => volume_step::run(
-                    &source.state,
-                    &source.socket,
-                    program,
-                    &order.unwrap_or_default(),
-                ),
+                Part::VolumeStep => {
+                    volume_step::run(&source.state, &source.socket, program, &order)
+                }
+                Part::CopySource => copy_source::start(paths, cluster.as_deref(), &from, &order),
                 Part::PreviousConfig => serde_json::to_string(&previous).unwrap_or_default(),
             };
             parts.truncate(PARTS_MAX - 1);
             parts.push_front((start, text));
-            std::thread::sleep(PAUSE);
         }
         let part = parts.iter().find(|(known, _)| *known == start);
         if let Some(chunk) = part.and_then(|(_, part)| chunk(part, place.offset)) {
             let payload = Message::Answer { place, chunk }.payload();
             to_loop.send(Outgoing::Answer(from, payload));
+        }
+        if is_new {
+            std::thread::sleep(PAUSE);
         }
     }
 }

@@ -3,15 +3,18 @@
 use crate::config::revision_texts::TextJob;
 use crate::event_loop::Daemon;
 use crate::event_loop::loop_event::LoopSender;
+use crate::executor::AgentPaths;
 use crate::links::SideProtocol;
 use crate::node_requests::message::{Message, Place};
 use crate::node_requests::replay_filter::ReplayFilter;
-use crate::node_requests::worker::Worker;
+use crate::node_requests::worker::{Question, Worker};
 use crate::support_report::ReportSource;
 use crm_api::{Problem, Refusal, Reply, ReportChunk};
 use crm_collections::SortedMap;
 use crm_core::data::revision::REVISIONS_MINOR;
+use crm_core::model::Cluster;
 use crm_core::types::id::{Incarnation, NodeId};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -25,19 +28,29 @@ pub(crate) struct NodeRequests {
     sent: u64,
     replays: ReplayFilter,
     worker: Worker,
+    cluster: Option<Arc<Cluster>>,
 }
 
 impl NodeRequests {
-    pub(crate) fn new(options: &crate::options::Options, to_loop: &LoopSender) -> NodeRequests {
+    pub(crate) fn new(
+        options: &crate::options::Options,
+        paths: AgentPaths,
+        to_loop: &LoopSender,
+    ) -> NodeRequests {
         let (config_dir, state) = (options.config_dir.clone(), options.state.clone());
         let source = ReportSource { socket: options.socket(), config_dir, state };
-        let worker = Worker::new(source, options.agent_program, to_loop.narrow());
+        let worker = Worker::new(source, options.agent_program, paths, to_loop.narrow());
         NodeRequests {
             waiting: SortedMap::new(),
             sent: 0,
             replays: ReplayFilter::default(),
             worker,
+            cluster: None,
         }
+    }
+
+    pub(crate) fn configure(&mut self, cluster: &Arc<Cluster>) {
+        self.cluster = Some(cluster.clone());
     }
 }
 
@@ -54,7 +67,9 @@ impl Daemon {
         match serde_json::from_slice(body) {
             Ok(Message::Question { place, number, order }) => {
                 if requests.replays.admit(&from, instance, number) {
-                    requests.worker.ask((from, place, order, self.parts.revisions.previous()));
+                    let (order, cluster) = (order.unwrap_or_default(), requests.cluster.clone());
+                    let previous = self.parts.revisions.previous();
+                    requests.worker.ask(Question { from, place, order, cluster, previous });
                 }
             }
             Ok(Message::Answer { place, chunk }) => {

@@ -227,6 +227,11 @@ impl Daemon {
                 self.fetch_chunk(node, place, Some(order), answer);
                 return Ok(Flow::Continue);
             }
+            Request::CopySource { node, report, order } => {
+                let place = Place { part: Part::CopySource, report, offset: 0 };
+                self.fetch_chunk(node, place, Some(order), answer);
+                return Ok(Flow::Continue);
+            }
             Request::Config => {
                 let (text, meta_data) =
                     self.config.as_deref().map(crm_core::model::split_committed).unzip();

@@ -173,7 +173,11 @@ impl RunningChild {
                         None => ExitReason::Exited(status?),
                     };
                 }
-                () = self.pipes.listen(&mut self.output) => {}
+                () = self.pipes.listen(&mut self.output) => {
+                    if std::mem::take(&mut self.output.fd3.has_advanced) {
+                        deadline.set(tokio::time::sleep(timeout));
+                    }
+                }
                 () = &mut feed, if !fed => fed = true,
                 () = &mut deadline => break ExitReason::TimedOut,
                 () = &mut cancelled => break ExitReason::Cancelled,

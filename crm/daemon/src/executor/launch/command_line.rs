@@ -18,6 +18,7 @@ pub(crate) struct AgentPaths {
     pub(crate) agents_dir: PathBuf,
     pub(crate) ocf_root: PathBuf,
     pub(crate) agent_state_dir: PathBuf,
+    pub(crate) control_socket: PathBuf,
     /// The program with the built-in agents, as a path below `/proc/self`.
     pub(crate) agent_program: PathBuf,
     pub(crate) lsb_dir: PathBuf,
@@ -228,6 +229,7 @@ impl AgentPaths {
             agents_dir: options.agents_dir.clone(),
             ocf_root: options.ocf_root.clone(),
             agent_state_dir: options.agent_state_dir(),
+            control_socket: options.socket(),
             agent_program: options.agent_program.open()?,
             lsb_dir: PathBuf::from("/etc/init.d"),
             heartbeat_dir: PathBuf::from("/etc/ha.d/resource.d"),

@@ -126,6 +126,9 @@ pub(crate) fn environment(
     if !operation.word.client_addresses.is_empty() {
         set("CRM_CLIENT_ADDRESSES", &operation.word.client_addresses.join(" "));
     }
+    if operation.word.roles.is_some() {
+        set(crm_agents::contract::DAEMON_SOCKET, &paths.control_socket.display().to_string());
+    }
     all.extend(operation.word.roles.iter().flat_map(RoleOrder::variables));
     // Set these last, so that no parameter can override them.
     all.extend(clean(token));

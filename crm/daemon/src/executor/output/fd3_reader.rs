@@ -5,7 +5,7 @@ use crm_collections::SortedMap;
 
 /// Longest line, in bytes; the rest of a longer one is dropped.
 const LINE_BYTES_MAX: usize = 2048;
-/// The most lines per call; later ones are counted and dropped.
+/// The most lines per call, besides those of progress; later ones are counted and dropped.
 const LINES_MAX: usize = 512;
 const ATTRIBUTES_MAX: usize = 64;
 const WATCHES_MAX: usize = 64;
@@ -20,6 +20,9 @@ pub(crate) struct Fd3Reader {
     pub(crate) dropped: u64,
     /// The newest `progress` line, until the reporter takes it.
     pub(crate) progress: super::progress_events::Progress,
+    /// Whether the call may extend its timeout with `advance`, and whether it has just done so.
+    pub(crate) may_advance: bool,
+    pub(crate) has_advanced: bool,
     /// If set, receives each attribute as it arrives, for an event stream.
     pub(crate) on_attribute: Option<Box<dyn Fn((String, String))>>,
     line: Vec<u8>,
@@ -60,6 +63,10 @@ impl Fd3Reader {
             }
             return;
         }
+        if let Some((word @ ("progress" | "advance"), rest)) = text.trim().split_once(' ') {
+            self.has_advanced |= self.may_advance && word == "advance";
+            return self.progress.set(Some(rest.trim().to_owned()));
+        }
         self.lines += 1;
         if self.lines > LINES_MAX || !self.parse(text.trim()) {
             self.dropped += 1;
@@ -71,7 +78,6 @@ impl Fd3Reader {
         let rest = rest.trim();
         match word {
             "reason" => self.reason = Some(rest.to_owned()),
-            "progress" => self.progress.set(Some(rest.to_owned())),
             "attribute" => {
                 let (name, value) = rest.split_once(' ').unwrap_or((rest, ""));
                 let room =

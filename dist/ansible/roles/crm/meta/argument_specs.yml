@@ -22,7 +22,7 @@ argument_specs:
         type: str
         default: crm
       crm_firewall:
-        description: Whether to open the ports of the heartbeats and of DRBD in firewalld and ufw.
+        description: Whether to open the ports of the cluster and of DRBD in firewalld and ufw.
         type: bool
         default: true
       crm_softdog:

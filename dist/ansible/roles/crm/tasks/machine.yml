@@ -2,7 +2,9 @@
 - name: Open the firewall
   crm.cluster.firewall:
     udp_port: "{{ crm_leader.port }}"
-    tcp_ports: "{{ crm_volumes | crm.cluster.volume_ports if crm_is_node | bool else [] }}"
+    tcp_ports: >-
+      {{ (crm_volumes | crm.cluster.volume_ports) + [crm_leader.port | string]
+         if crm_is_node | bool else [] }}
     peers: "{{ crm_leader.nodes | map(attribute='links') | flatten }}"
   when: crm_firewall | bool and (crm_is_node | bool or crm_witness | bool)
 
