@@ -213,7 +213,7 @@ operator() {
 imports() {
     node_packages
     need pacemaker-cli-utils crm_simulate keepalived keepalived resource-agents /usr/lib/ocf/resource.d/heartbeat \
-        redis-server redis-server mariadb-server mariadbd
+        redis-server redis-server mariadb-server mariadbd mariadb-backup mbstream nftables nft
     cargo test --test integration -- --ignored --nocapture every_option:: pacemaker_placement::
     nodes --ignored --nocapture imported_files redis:: mariadb::
     use_optimised_program

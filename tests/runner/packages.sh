@@ -38,7 +38,7 @@ quick_packages() {
     unit_packages
     node_packages
     need mariadb-server mariadbd postgresql /usr/lib/postgresql nginx-light nginx bird2 bird etcd-server etcd etcd-client etcdctl \
-        resource-agents /usr/lib/ocf/resource.d/heartbeat kmod modprobe
+        resource-agents /usr/lib/ocf/resource.d/heartbeat kmod modprobe mariadb-backup mbstream
 }
 
 namespaces_packages() {

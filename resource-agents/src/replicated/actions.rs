@@ -35,7 +35,8 @@ fn start(call: &Call, database: &impl Database) -> Outcome {
     let primary = call.context.other_primary();
     if database.process()?.is_none() {
         primary.map_or(Ok(()), |primary| database.renew_data(primary))?;
-        return launch(call, database);
+        // A new copy may have started the server, and used up this call's time.
+        return if database.process()?.is_some() { Ok(()) } else { launch(call, database) };
     }
 
     database.launch()?;

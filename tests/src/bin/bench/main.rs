@@ -9,8 +9,9 @@
 //! simulation, waiting-clients; when named also proxy, proxy-idle, proxy-moves,
 //! pair, pauses, postgresql,
 //! postgresql-busy, postgresql-release, postgresql-large, silent-node, databases, redis (its second
-//! half), drbd, drbd-alone and early-takeover (in virtual machines) and hour. Nothing it starts
-//! outlives it: every namespace ends with the process that keeps it, and that one ends with this one.
+//! half), mariadb-copy, drbd, drbd-alone and early-takeover (in virtual machines) and hour. Nothing
+//! it starts outlives it: every namespace ends with the process that keeps it, and that one ends
+//! with this one.
 
 mod databases;
 mod defaults;
@@ -41,7 +42,7 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 27] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 28] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -65,13 +66,14 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 27] = [
     ("silent-node", postgresql::silent_node::measure),
     ("databases", databases::measure),
     ("redis", databases::measure_redis),
+    ("mariadb-copy", databases::mariadb_copy::measure),
     ("drbd", drbd::measure),
     ("drbd-alone", drbd::measure_alone),
     ("early-takeover", drbd::early_takeover::measure),
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 16] = [
+const ONLY_WHEN_NAMED: [&str; 17] = [
     "pauses",
     "proxy",
     "proxy-idle",
@@ -84,6 +86,7 @@ const ONLY_WHEN_NAMED: [&str; 16] = [
     "silent-node",
     "databases",
     "redis",
+    "mariadb-copy",
     "drbd",
     "drbd-alone",
     "early-takeover",

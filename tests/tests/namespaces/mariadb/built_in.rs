@@ -4,7 +4,6 @@ use super::{AT, LIMIT, Pair, shell};
 use crate::support::{Agent, TWO, WEB, holds, pids};
 use crm_core::model::SyncMode;
 use crm_tests::namespaces::Options;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 const ASYNCHRONOUS: Agent = Agent::BuiltIn(SyncMode::Off);
 const DROP_REPLICATION: &str = "nft 'table ip fault { chain in { type filter hook input priority 0; tcp sport 3306 drop; }; }'";
@@ -27,68 +26,6 @@ fn i8_an_empty_replica_gets_a_copy_and_takes_over_with_every_order() {
     pair.wait_status("no problems");
     pair.fails_over("crash", "beta", || pair.crash("alpha"));
     pair.wait_standby("alpha");
-}
-
-#[test]
-#[ignore = "takes a minute: tests/run imports"]
-fn i8_a_copy_under_load_has_every_kind_of_table_and_leaves_other_files_alone() {
-    let pair = Pair::serving(ASYNCHRONOUS, "event_scheduler=ON\n");
-    let schema = "CREATE TABLE `odd ``name` (n INT AUTO_INCREMENT PRIMARY KEY) ENGINE=MyISAM; \
-        CREATE TABLE large (n INT PRIMARY KEY, b BLOB) \
-        SELECT seq AS n, RANDOM_BYTES(500) AS b FROM seq_1_to_50000; \
-        CREATE TABLE ticks (n INT AUTO_INCREMENT PRIMARY KEY); \
-        CREATE VIEW v AS SELECT * FROM `odd ``name`; \
-        CREATE TRIGGER t AFTER INSERT ON `odd ``name` FOR EACH ROW INSERT INTO ticks VALUES (); \
-        CREATE TABLE places (x FLOAT, kind ENUM('b', 'ä'), flags BIT(9), at TIMESTAMP(6), p POINT, \
-        hidden INT INVISIBLE DEFAULT 3, twice DOUBLE AS (2 * x) STORED); \
-        INSERT INTO places (x, kind, flags, at, p) SELECT seq * 1234.567, 2, seq % 512, NOW(6), POINT(seq, 1) FROM seq_1_to_9000; \
-        CREATE TABLE past (x FLOAT) WITH SYSTEM VERSIONING; INSERT INTO past VALUES (1234567); DELETE FROM past; \
-        CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 7; \
-        CREATE EVENT e ON SCHEDULE EVERY 1 SECOND DO INSERT INTO ticks VALUES ()";
-    // On a busy machine, this takes longer than `ask_node` waits.
-    let schema = format!("SET NAMES utf8mb4, binlog_format=ROW; {schema}");
-    let arguments = ["--no-defaults", "-S", "/run/lock/mysqld/socket", "shop", "-e", &schema];
-    let done = pair.lab.node("alpha").run("mariadb", &arguments);
-    assert_eq!(done.code, 0, "{}", done.stderr);
-    pair.ask_node("alpha", r"SET PASSWORD FOR repl@'%' = PASSWORD('Grüße\\ ''x')")
-        .expect("a password");
-    for node in TWO {
-        std::fs::write(pair.lab.node(node).disk.join("mysql/password"), r"Grüße\ 'x")
-            .expect("written");
-    }
-    shell(&pair.lab, "beta", &format!("mkdir {AT}/data/tls; touch {AT}/data/tls/key.pem"));
-
-    let (lab, is_copied) = (&pair.lab, AtomicBool::new(false));
-    let mut rejoin = lab.node("alpha").try_command("crm").expect("a node");
-    std::thread::scope(|scope| {
-        let rejoin = scope.spawn(|| {
-            let done = rejoin.args(["service", "rejoin", "db", "beta", "--yes"]).output();
-            is_copied.store(true, Ordering::Relaxed);
-            done.expect("the command")
-        });
-        while !is_copied.load(Ordering::Relaxed) {
-            pair.ask_address(
-                "INSERT INTO `odd ``name` VALUES (); INSERT INTO places (x) VALUES (52.520008)",
-            );
-        }
-        let done = rejoin.join().expect("no panic");
-        assert!(done.status.success(), "{done:?}\n{}", lab.logs());
-        assert!(
-            String::from_utf8_lossy(&done.stderr).contains(" from alpha"),
-            "no progress: {done:?}"
-        );
-    });
-
-    pair.ask_node("alpha", "ALTER EVENT e DISABLE").expect("disabled");
-    pair.wait_standby("beta");
-    let sums = "CHECKSUM TABLE `odd ``name`, large, ticks, places; SELECT x + 0e0 FROM past FOR SYSTEM_TIME ALL; SELECT f(), COUNT(*) FROM v";
-    assert_eq!(pair.ask_node("beta", sums), Some(pair.ask_node("alpha", sums).expect("sums")));
-    assert_eq!(pair.copy("beta").lost, 0, "the event has run on the replica");
-    shell(lab, "beta", &format!("test -e {AT}/data/tls/key.pem"));
-
-    pair.ask_node("alpha", "ALTER EVENT e ENABLE").expect("enabled");
-    pair.switch_over("beta", "alpha");
-    assert_eq!(pair.ask_node("beta", "SELECT status FROM mysql.event").as_deref(), Some("ENABLED"));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod built_in;
 mod certificate;
+mod copies;
 mod ocf_name;
 
 use super::support::{Agent, HEARTBEAT, TWO, WEB, holds, patient, say, wait_whole};
@@ -23,8 +24,7 @@ const ACCOUNTS: &str = "FLUSH PRIVILEGES;\n\
     GRANT ALL ON shop.* TO app@'%';\n\
     CREATE USER repl@'%' IDENTIFIED BY 'secret';\n\
     GRANT REPLICATION SLAVE ON *.* TO repl@'%';\n";
-const COPY_GRANT: &str = "GRANT CONNECTION ADMIN, BINLOG MONITOR, RELOAD, SELECT, SHOW VIEW, TRIGGER, EVENT, \
-    LOCK TABLES ON *.* TO repl@'%';\n";
+const REPLICA_GRANT: &str = "GRANT CONNECTION ADMIN ON *.* TO repl@'%';\n";
 /// The OCF agent uses the replica's account for its own queries too.
 const OCF_ACCOUNT: &str = "CREATE USER repl@localhost IDENTIFIED BY 'secret';\n\
     GRANT RELOAD, PROCESS, SUPER, READ_ONLY ADMIN, BINLOG MONITOR, SLAVE MONITOR, \
@@ -41,7 +41,8 @@ impl Pair {
     /// No server runs. Only under the OCF name does beta have a copy of alpha's new database.
     fn installed(options: Options, agent: Agent, more_settings: &str) -> Pair {
         let mut lab = Laboratory::new(options);
-        let accounts = [ACCOUNTS, if agent == Agent::OcfName { OCF_ACCOUNT } else { COPY_GRANT }];
+        let accounts =
+            [ACCOUNTS, if agent == Agent::OcfName { OCF_ACCOUNT } else { REPLICA_GRANT }];
         std::fs::write(lab.directory.join("accounts.sql"), accounts.concat()).expect("written");
         let small = "--innodb-buffer-pool-size=32M --innodb-log-file-size=16M";
         for (node, id) in TWO.iter().zip(1..) {

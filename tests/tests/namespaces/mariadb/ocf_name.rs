@@ -1,6 +1,6 @@
 //! A service with the name and the parameters of the OCF agent, which takes no copy by itself.
 
-use super::{AT, COPY_GRANT, LIMIT, Pair, shell};
+use super::{AT, LIMIT, Pair, shell};
 use crate::support::{Agent, TWO};
 use crm_core::data::replication::Server;
 use crm_core::data::status::NodeState;
@@ -24,7 +24,6 @@ impl Pair {
     }
 
     fn rejoin(&self, primary: &str, standby: &str) {
-        self.ask_node(primary, COPY_GRANT).expect("granted");
         self.lab.node(primary).crm(&["service", "rejoin", "db", standby, "--yes"]);
     }
 }
@@ -197,13 +196,14 @@ fn a_running_pair_is_taken_over_without_a_restart_of_its_primary() {
 #[ignore = "takes a minute: tests/run imports"]
 fn a_new_copy_names_the_privileges_that_it_lacks_and_leaves_the_data_alone() {
     let pair = Pair::serving(Agent::OcfName, "");
+    pair.ask_node("alpha", "REVOKE PROCESS ON *.* FROM repl@localhost").expect("revoked");
     pair.lab.node("alpha").crm(&["service", "rejoin", "db", "beta", "--yes", "--no-wait"]);
-    pair.lab.wait("the status names the statement", LIMIT, |_| {
-        pair.copy("beta").problem.is_some_and(|it| it.contains("GRANT BINLOG MONITOR"))
+    pair.lab.wait("the status names the privilege", LIMIT, |_| {
+        pair.copy("beta").problem.is_some_and(|it| it.contains("PROCESS"))
     });
     shell(&pair.lab, "beta", &format!("test -e {AT}/data/shop/orders.ibd"));
 
-    pair.ask_node("alpha", COPY_GRANT).expect("granted");
+    pair.ask_node("alpha", "GRANT PROCESS ON *.* TO repl@localhost").expect("granted");
     pair.wait_standby("beta");
     shell(&pair.lab, "beta", &format!("test -e {AT}/data/.crm/old-*/shop/orders.ibd"));
 }

@@ -11,7 +11,6 @@ use super::server_state::{ACCESS_DENIED, LOG_UNAVAILABLE, ServerState};
 use super::status::{self, EXPECTED};
 use super::{Server, crash_recovery, divergence, lost_writes, promote, write_guard};
 use crate::contract::{Failure, Outcome};
-use crate::replicated::actions;
 use crate::replicated::markers::Marker;
 
 /// The position from which the primary could not send its log.
@@ -92,10 +91,14 @@ pub(super) fn follow(server: &Server<'_>, node: &str) -> Outcome {
         return Err(Failure::generic(format!("{why}, so {}", server.advice())));
     }
 
-    new_copy::take(server, &primary, &why, old_data)?;
-    actions::launch(call, server)?;
-    let state = ServerState::read(server, call.context.deadline)?;
-    attach(server, &primary, state)?.map_or(Ok(()), |it| Err(Failure::generic(it.why)))
+    new_copy::take(server, &primary, &why, old_data)
+}
+
+/// For a server that has just started on a new copy.
+pub(super) fn follow_with_new_copy(server: &Server<'_>, node: &str) -> Outcome {
+    let state = ServerState::read(server, server.call.context.deadline)?;
+    let difference = attach(server, &Primary::ask(server, node)?, state)?;
+    difference.map_or(Ok(()), |it| Err(Failure::generic(it.why)))
 }
 
 /// A restart of the daemon must not interrupt a replication that works.

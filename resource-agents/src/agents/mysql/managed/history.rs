@@ -159,7 +159,7 @@ impl History {
         let Some(gtids) = primary.gtids() else {
             return match configured {
                 Some(Configured::ByFile) => Ok(Resume::AsConfigured),
-                None if self.all().is_empty() => {
+                None if self.all().is_empty() && self.follows.as_ref() != Some(primary) => {
                     Err("it has none of the primary's transactions".to_owned())
                 }
                 _ => Ok(Resume::After(self.all())),
@@ -175,7 +175,7 @@ impl History {
 
         // An operator may have made this copy, or an earlier release may have attached it.
         if self.is_following(primary) || (configured.is_some() && self.follows.is_none()) {
-            // A dump names only the GTIDs in the primary's own log.
+            // A position by file says nothing about the GTIDs before the promotion.
             let is_complete = configured != Some(Configured::ByFile);
             return Ok(Resume::After(if is_complete { position } else { position.merged(&gtids) }));
         }
@@ -242,6 +242,10 @@ mod tests {
             Ok(Resume::AsConfigured)
         );
         assert!(empty.resume(&primary, None, false).is_err());
+
+        let of_idle_primary = copy("", "", Some(&primary.0));
+        let resume = of_idle_primary.resume(&primary, None, false);
+        assert_eq!(resume, Ok(Resume::After(Gtids::default())));
     }
 
     #[test]

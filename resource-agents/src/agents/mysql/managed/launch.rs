@@ -6,7 +6,7 @@ use super::crash_recovery::{CUT_OFF, KEEP_ALL, Tail};
 use super::filters::{self, Logged};
 use super::server_options::ServerOptions;
 use super::server_state::ServerState;
-use super::{Server, dump, new_copy, required_options, semi_sync, server_log, side_directory};
+use super::{Server, backup, new_copy, required_options, semi_sync, server_log, side_directory};
 use crate::agents::mysql::{client, start};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Action, Failure, Outcome};
@@ -65,7 +65,7 @@ pub(super) fn launch(server: &Server<'_>) -> Outcome {
         }
     }
     start::start(call, &instance)?;
-    new_copy::reset_old_logs(server, &side)
+    new_copy::finish(server, &side)
 }
 
 pub(super) fn validate(server: &Server<'_>) -> Outcome {
@@ -88,7 +88,7 @@ pub(super) fn validate(server: &Server<'_>) -> Outcome {
         return Ok(());
     }
 
-    dump::check_programs(instance)?;
+    backup::check_programs(instance)?;
     let options = ServerOptions::read(server);
     let address = instance.bind_address.as_deref().or(options.value("bind_address"));
     // Only `crm service init` is refused for a filter. A service that is set up keeps running.

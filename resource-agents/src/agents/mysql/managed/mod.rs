@@ -2,15 +2,15 @@
 //!
 //! `history` decides where a copy may continue, `follow` attaches it, and `new_copy` replaces it.
 
+mod backup;
 mod binlog;
+mod copy_backoff;
 mod crash_recovery;
 mod divergence;
-mod dump;
 mod events;
 mod filters;
 mod follow;
 mod gtids;
-mod helper;
 mod history;
 mod kept_logs;
 mod launch;
@@ -29,11 +29,9 @@ mod server_options;
 mod server_report;
 mod server_state;
 mod side_directory;
-mod special_tables;
 mod status;
 mod stop;
 mod switchover;
-mod table_lock;
 mod write_guard;
 
 use std::path::PathBuf;
@@ -42,14 +40,15 @@ use super::client::Account;
 use super::{Instance, datadir, planned_move};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure, Outcome};
+use crate::copy_channel::SEND_COPY;
 use crate::metadata::{DEMOTE, Kind, PREPARE, PROMOTE, Parameter, SYNC, UNPREPARE};
 use crate::replicated::{Database, Files, QueryError, State, actions, read_password};
 use crate::shared::preparation::Preparation;
 use crate::supervised::record::Record;
 use side_directory::SideDirectory;
 
-/// The actions of a managed service. The daemon calls the first three, and `crm service` the others.
-pub(super) const ACTIONS: [&str; 5] = [PROMOTE, DEMOTE, SYNC, LOST, EXPORT];
+/// The actions of a managed service. `crm service` calls the last two, and the daemon the others.
+pub(super) const ACTIONS: [&str; 6] = [PROMOTE, DEMOTE, SYNC, SEND_COPY, LOST, EXPORT];
 const LOST: &str = "lost";
 const EXPORT: &str = "export";
 
@@ -67,6 +66,7 @@ pub(super) fn parameters() -> [Parameter; 5] {
 }
 
 /// This node's server.
+#[derive(Clone)]
 pub(super) struct Server<'a> {
     call: &'a Call,
     instance: Instance,
@@ -101,6 +101,7 @@ impl<'a> Server<'a> {
             PROMOTE => actions::promote(call, self),
             DEMOTE => actions::stop(call, self),
             SYNC => semi_sync::sync(self),
+            SEND_COPY => backup::send::send(self),
             LOST => lost_writes::list(self),
             EXPORT => lost_writes::export(self),
             PREPARE => {

@@ -8,14 +8,16 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use super::follow::Primary;
+use super::backup::memory_tables;
+use super::backup::receive::Source;
+use super::follow::{self, Primary};
 use super::gtids::Gtids;
 use super::side_directory::{self, SideDirectory};
-use super::{Server, dump, lost_writes};
+use super::{Server, copy_backoff, lost_writes};
 use crate::agents::filesystem::check_on_mount;
 use crate::agents::mysql::datadir;
 use crate::contract::{Failure, Outcome};
-use crate::replicated::{Database, create_parent, unix_time};
+use crate::replicated::{Database, actions, create_parent, unix_time};
 
 const NEW: &str = "new";
 /// The copy is complete, and the old files are being moved away.
@@ -24,7 +26,9 @@ const COMPLETE: &str = "complete";
 const PLACING: &str = "placing";
 /// The old files, until it is decided what becomes of them.
 const OLD: &str = "old";
-/// Exists until the logs outside the data directory, which belong to the old data, are reset.
+/// In a copy on which no server has run yet: the GTIDs at which it ends.
+const POSITION: &str = "crm-copied-at";
+/// The same note of a copy that 0.6.0 has taken, which already holds its position.
 const OLD_LOGS: &str = "old-logs";
 
 /// What becomes of the old data.
@@ -68,11 +72,10 @@ pub(super) fn take_if_due(server: &Server<'_>, primary: &str) -> Outcome {
             primary.promotion.gtids().unwrap_or_default().merged(&checked.unwrap_or_default());
         let _ = lost_writes::keep(server, &side, &shared);
     }
-    take(server, &primary, why, OldData::Keep)?;
-    request.map_or(Ok(()), |request| side.note_renewed(request))
+    take(server, &primary, why, OldData::Keep)
 }
 
-/// Leaves the server stopped.
+/// Leaves the server running as a replica.
 pub(super) fn take(
     server: &Server<'_>,
     primary: &Primary<'_>,
@@ -80,29 +83,44 @@ pub(super) fn take(
     old_data: OldData,
 ) -> Outcome {
     let (call, side) = (server.call, server.side()?);
+    copy_backoff::check(server)?;
     call.channel.progress(format!("takes a new copy from {}, because {why}", primary.node));
     create_parent(&side.datadir.join(side_directory::NAME), &side.owner)?;
     let new = side.join(NEW);
-    side.work("prepare a new copy", || remove(&new).and_then(|()| fs::create_dir_all(&new)))?;
+    side.work("remove an unfinished copy", || {
+        let _ = fs::remove_file(side.join(OLD_LOGS));
+        remove(&new)
+    })?;
 
-    let source = dump::Source::examine(server, primary, &side)?;
+    let source = Source::examine(server, primary.node)?;
     if server.process()?.is_some() {
         server.shut_down()?;
     }
     super::kept_logs::keep(server, &side);
-    if let Err(failure) = source.copy_to(&new) {
-        let _ = side.work("remove the copy", || remove(&new));
-        return Err(failure);
-    }
+    let copy = || {
+        side.work("prepare a new copy", || fs::create_dir_all(&new))?;
+        let copied = source.copy_to(&side, &new)?;
+        let of_copy = SideDirectory { datadir: new.clone(), owner: side.owner.clone() };
+        of_copy.note_followed(&primary.promotion, Some(&Gtids::default()))?;
+        call.context.roles.renew.iter().try_for_each(|request| of_copy.note_renewed(request))?;
+        let gtids = primary.promotion.gtids().unwrap_or_default().merged(&copied.gtids);
+        of_copy.store(POSITION, &format!("{gtids}\n"))?;
 
-    let of_copy = SideDirectory { datadir: new.clone(), owner: side.owner.clone() };
-    of_copy.note_followed(&primary.promotion, Some(&Gtids::default()))?;
-    side.store(side.join(OLD_LOGS), "yes")?;
-    side.work("finish the new copy", || {
-        nix::unistd::syncfs(File::open(&new)?)?;
-        fs::rename(&new, side.join(COMPLETE))
+        side.work("finish the new copy", || {
+            nix::unistd::syncfs(File::open(&new)?)?;
+            fs::rename(&new, side.join(COMPLETE)).map(|()| copied.memory_rows)
+        })
+    };
+    let memory_rows = copy_backoff::count(server, copy).inspect_err(|_| {
+        let _ = side.work("remove the copy", || remove(&new));
     })?;
-    place(&side, old_data)
+    place(&side, old_data)?;
+
+    let call = &call.advanced("starts the server on its new copy");
+    let server = &Server { call, ..server.clone() };
+    actions::launch(call, server)?;
+    memory_tables::load(server, memory_rows)?;
+    follow::follow_with_new_copy(server, primary.node)
 }
 
 fn place(side: &SideDirectory, old_data: OldData) -> Outcome {
@@ -131,19 +149,27 @@ fn place(side: &SideDirectory, old_data: OldData) -> Outcome {
     })
 }
 
-/// For a running server. Binary logs and relay logs may lie outside the data directory.
-pub(super) fn reset_old_logs(server: &Server<'_>, side: &SideDirectory) -> Outcome {
-    let marker = side.join(OLD_LOGS);
-    if !marker.exists() {
-        return Ok(());
+/// For a running server: gives a new copy its position, and removes one that was interrupted.
+pub(super) fn finish(server: &Server<'_>, side: &SideDirectory) -> Outcome {
+    let (note, old_note) = (side.datadir.join(POSITION), side.join(OLD_LOGS));
+    // Binary logs and relay logs of the old data may lie outside the data directory.
+    let reset = "RESET MASTER; RESET SLAVE ALL";
+    let statements = match side.load(&note).map(|it| Gtids::parse(&it)) {
+        Some(gtids) => Some(format!("{reset}; SET GLOBAL gtid_slave_pos = '{gtids}'")),
+        None => (old_note.exists() && !side.join(NEW).exists()).then(|| reset.to_owned()),
+    };
+    if let Some(statements) = statements {
+        server.query(&statements, server.call.context.deadline)?;
     }
-    // The marker is also there if the copy was not finished. The old data then need their logs.
-    if !side.join(NEW).exists() {
-        server.query("RESET MASTER; RESET SLAVE ALL", server.call.context.deadline)?;
+
+    for note in [note, old_note].iter().filter(|it| it.exists()) {
+        side.work("remove a note", || {
+            fs::remove_file(note)?;
+            File::open(note.parent().unwrap_or(&side.datadir))?.sync_all()
+        })?;
     }
-    side.work("remove a note", || {
-        fs::remove_file(&marker).and_then(|()| File::open(side.join(""))?.sync_all())
-    })
+    let _ = side.work("remove an unfinished copy", || remove(&side.join(NEW)));
+    Ok(())
 }
 
 /// Option files, keys and other things that an administrator keeps there stay.

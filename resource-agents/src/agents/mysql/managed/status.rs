@@ -10,7 +10,7 @@ use super::launch::{self, DETACHED, NOT_MARIADB};
 use super::log_reset::LogMark;
 use super::server_state::{ACCESS_DENIED, LOG_UNAVAILABLE, ServerState};
 use super::side_directory::SideDirectory;
-use super::{Server, crash_recovery, divergence, events, lost_writes, required_options};
+use super::{Server, backup, crash_recovery, divergence, events, lost_writes, required_options};
 use super::{
     kept_logs, restored_data, semi_sync, server_log, server_report, switchover, write_guard,
 };
@@ -254,6 +254,11 @@ fn check_replica(
         let _ = EXPECTED.set(call, &received.to_string());
     }
     report_lag(server, state);
+    if let Some(primary) = call.context.other_primary().filter(|_| !server.has_ocf_name)
+        && let Some(why) = backup::routine_check::fault(server, primary)
+    {
+        call.channel.attribute("warning", why);
+    }
     State::Replica(Replication {
         streams: state.0.text("Slave_IO_Running") == "Yes" && !is_silent(server, state),
         position: state.received().unwrap_or_default(),

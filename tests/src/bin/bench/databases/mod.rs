@@ -4,6 +4,7 @@
 //! Pacemaker use the same BMCs. Only one pair runs at a time.
 
 mod client;
+pub(crate) mod mariadb_copy;
 mod ours;
 mod pacemaker;
 mod script;

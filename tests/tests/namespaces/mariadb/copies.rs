@@ -1,0 +1,170 @@
+//! New copies of a MariaDB replica: their content, their checks, and what the primary feels.
+
+use super::{AT, LIMIT, Pair, shell};
+use crate::support::{Agent, TWO};
+use crm_core::model::SyncMode;
+use std::process::Stdio;
+
+const CLIENT: &str = "mariadb --no-defaults --default-character-set=utf8mb4 -N \
+    -S /run/lock/mysqld/socket";
+/// Changes a table of each engine, and some definitions.
+const WRITES: &str = "INSERT INTO aria VALUES (); INSERT INTO kinds (x) VALUES (52.520008); \
+    UPDATE in_memory SET big = NEXTVAL(numbers); INSERT INTO plain VALUES (1); \
+    RENAME TABLE swapped TO t, spare TO swapped, t TO spare; \
+    TRUNCATE periods; ALTER TABLE periods ADD n INT; ALTER TABLE periods DROP n; \
+    CREATE OR REPLACE TABLE fresh SELECT RAND() AS n";
+/// A replica counts each table's next number by itself, and runs no event.
+const DEFINITIONS: &str = "mariadb-dump --no-defaults -S /run/lock/mysqld/socket --force --compact \
+    --no-data --routines --system=users,servers,timezones --databases shop 'no tables' 2>&1 \
+    | sed -E 's/AUTO_INCREMENT=[0-9]+//; s/ DATA DIRECTORY=.*//; s/(_bin|_ci);$/\\1/'";
+
+impl Pair {
+    /// Unlike `ask_node`, it waits for long statements.
+    fn run_sql(&self, node: &str, statements: &str) -> String {
+        let script = format!("exec {CLIENT} shop -e \"$0\"");
+        let done = self.lab.node(node).run("sh", &["-c", &script, statements]);
+        assert_eq!(done.code, 0, "{}", done.stderr);
+        done.stdout
+    }
+
+    fn checksums(&self, node: &str) -> String {
+        let tables = "SELECT GROUP_CONCAT('`', REPLACE(table_name, '`', '``'), '`' ORDER BY 1) \
+            FROM information_schema.tables WHERE table_schema = 'shop' AND table_type <> 'VIEW'";
+        let tables = self.run_sql("alpha", tables);
+        let others = "SELECT f(), COUNT(*) FROM a; SELECT n FROM swapped; SELECT * FROM numbers; \
+            SELECT id FROM texts WHERE MATCH (body) AGAINST ('needle')";
+        let sums = self.run_sql(node, &format!("CHECKSUM TABLE {tables}; {others}"));
+        let mut lines = Vec::from_iter(sums.lines());
+        lines.sort_unstable();
+        lines.join("\n")
+    }
+
+    fn wait_problem(&self, words: &str) {
+        let has_it = |_: &_| self.copy("beta").problem.is_some_and(|it| it.contains(words));
+        self.lab.wait(words, LIMIT, has_it);
+    }
+
+    fn side_directory(&self) -> Vec<String> {
+        let files = std::fs::read_dir(self.lab.node("beta").disk.join("mysql/data/.crm"));
+        let names = files.into_iter().flatten().flatten().map(|it| it.file_name());
+        names.map(|it| it.to_string_lossy().into_owned()).collect()
+    }
+}
+
+#[test]
+#[ignore = "takes a minute: tests/run imports"]
+fn i8_a_copy_under_writes_and_ddl_equals_an_awkward_database() {
+    let pair = Pair::serving(Agent::BuiltIn(SyncMode::Off), "event_scheduler=ON\n");
+    let lab = &pair.lab;
+    for node in TWO {
+        let script = "install -d -o mysql elsewhere; mkdir -m 700 data/lost+found";
+        shell(lab, node, &format!("cd {AT}; {script}"));
+    }
+    pair.run_sql("alpha", include_str!("awkward.sql"));
+    pair.run_sql("alpha", r"SET PASSWORD FOR repl@'%' = PASSWORD('Grüße\\ ''x')");
+    for node in TWO {
+        std::fs::write(lab.node(node).disk.join("mysql/password"), r"Grüße\ 'x").expect("written");
+    }
+    for node in TWO {
+        shell(lab, node, &format!("cd {AT}/data; install -d -o mysql tls; touch tls/{node}.pem"));
+    }
+
+    let mut rejoin = lab.node("alpha").command("crm");
+    rejoin.args(["service", "rejoin", "db", "beta", "--yes"]).stdout(Stdio::null());
+    let mut rejoin = rejoin.stderr(Stdio::piped()).spawn().expect("the command");
+    while rejoin.try_wait().expect("a status").is_none() {
+        pair.run_sql("alpha", WRITES);
+    }
+    let done = rejoin.wait_with_output().expect("its output");
+    assert!(done.status.success(), "{done:?}\n{}", lab.logs());
+
+    pair.run_sql("alpha", &format!("{WRITES}; ALTER EVENT e DISABLE"));
+    pair.wait_standby("beta");
+    assert_eq!(pair.checksums("beta"), pair.checksums("alpha"));
+    let [of_alpha, of_beta] =
+        ["alpha", "beta"].map(|it| lab.node(it).run("sh", &["-c", DEFINITIONS]));
+    assert!(of_alpha.stdout.contains("CREATE TABLE `texts`"), "{}", of_alpha.stdout);
+    assert_eq!(of_beta.stdout, of_alpha.stdout);
+    assert_eq!(pair.copy("beta").lost, 0, "the event has run on the replica");
+    assert_eq!(pair.side_directory().len(), 1, "one copy, so one set of old data");
+    shell(lab, "beta", &format!("test -e {AT}/data/tls/beta.pem"));
+
+    pair.switch_over("beta", "alpha");
+    pair.run_sql("beta", WRITES);
+    pair.wait_standby("alpha");
+    assert_eq!(pair.checksums("alpha"), pair.checksums("beta"));
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run imports"]
+fn the_standby_says_beforehand_why_a_copy_would_fail() {
+    let pair = Pair::serving(Agent::BuiltIn(SyncMode::On), "");
+    let (lab, tool) = (&pair.lab, "/usr/bin/mariadb-backup");
+    let other_version = format!(
+        "printf '#!/bin/sh\\necho 10.5.9-MariaDB' >{AT}/old; chmod +x {AT}/old; \
+         mount --bind {AT}/old {tool}"
+    );
+    let closed_port = "nft 'table ip fault { chain in { type filter hook input priority 0; \
+        tcp dport != 3306 drop; }; }'";
+    // Each fault is found earlier in the check than the one before it.
+    for (node, fault, words) in [
+        ("alpha", &*format!("fallocate -l 200M {AT}/data/shop/large.MYD"), ""),
+        ("beta", &format!("mount -t tmpfs -o size=50m none {AT}/data"), "MiB free"),
+        ("beta", &format!("umount {AT}/data; {other_version}"), "mariadb-backup is 10.5"),
+        ("alpha", &format!("mount --bind /dev/null {tool}"), "on alpha, mariadb-backup is missing"),
+        ("alpha", closed_port, "open TCP port"),
+        ("beta", "mount --bind /dev/null /usr/bin/mbstream", "install the package mariadb-backup"),
+    ] {
+        shell(lab, node, fault);
+        if !words.is_empty() {
+            pair.wait_problem(words);
+        }
+    }
+
+    shell(lab, "alpha", &format!("umount {tool}; nft delete table ip fault"));
+    shell(lab, "beta", &format!("umount {tool} /usr/bin/mbstream"));
+    lab.wait("the fault is over", LIMIT, |_| pair.copy("beta").problem.is_none());
+    lab.wait("nothing listens", LIMIT, |lab| {
+        lab.node("alpha").run("ss", &["-Hltn", "sport != 3306"]).stdout.is_empty()
+    });
+
+    shell(lab, "alpha", closed_port);
+    pair.wait_problem("open TCP port");
+    pair.fails_over("the fault does not prevent a failover", "beta", || pair.crash("alpha"));
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run imports"]
+fn i4_a_slow_copy_outlasts_its_timeout_and_holds_no_lock_while_it_waits() {
+    let pair = Pair::serving(Agent::BuiltIn(SyncMode::On), "");
+    let (lab, alpha) = (&pair.lab, pair.lab.node("alpha"));
+    let table = "CREATE TABLE large ENGINE=MyISAM SELECT RANDOM_BYTES(1000) FROM seq_1_to_70000";
+    pair.run_sql("alpha", table);
+    let edit = "crm config | sed 's/agent: mysql,/& timeouts: {start: 20s},/' >/run/edited.yaml; \
+        crm apply /run/edited.yaml --yes --wait";
+    shell(lab, "alpha", edit);
+    pair.wait_standby("beta");
+    // About 45 s for the table, which is read under the backup's locks.
+    let slow = "nft 'table ip slow { chain in { type filter hook input priority 0; \
+        ip protocol tcp tcp sport != 3306 limit rate over 2 mbytes/second burst 1 mbytes drop; }; }'";
+    shell(lab, "beta", slow);
+    let has_file =
+        |_: &_| lab.node("beta").disk.join("mysql/data/.crm/new/shop/large.MYD").exists();
+
+    // A copy that fails leaves nothing, and is repeated.
+    alpha.crm(&["service", "rejoin", "db", "beta", "--yes", "--no-wait"]);
+    lab.wait("the table is being copied", LIMIT, has_file);
+    shell(lab, "alpha", "pkill -f 'mysql send-cop[y]'");
+    lab.wait("nothing is left", LIMIT, |_| pair.side_directory().is_empty());
+    lab.wait("the table is being copied again", LIMIT, has_file);
+
+    lab.wait("the locks are released", LIMIT, |_| {
+        pair.ask_node("alpha", "CREATE OR REPLACE TABLE other (n INT) ENGINE=MyISAM").is_some()
+    });
+    assert!(has_file(lab), "the locks have lasted for as long as the copy");
+    lab.wait("the progress is shown", LIMIT, |_| {
+        alpha.run("crm", &["status"]).stdout.contains("copies the data from alpha")
+    });
+    pair.wait_standby("beta");
+    assert!(!lab.logs().contains("timed out"), "{}", lab.logs());
+}
