@@ -89,6 +89,7 @@ fn i8_a_copy_under_writes_and_ddl_equals_an_awkward_database() {
     assert_eq!(pair.side_directory().len(), 1, "one copy, so one set of old data");
     shell(lab, "beta", &format!("test -e {AT}/data/tls/beta.pem"));
 
+    // The former primary restarts, and so loses the rows of its MEMORY table.
     pair.switch_over("beta", "alpha");
     pair.run_sql("beta", WRITES);
     pair.wait_standby("alpha");

@@ -4,6 +4,7 @@
 //! The replica looks for such statements in its own binary log. The finding is kept with the data,
 //! until a new copy replaces them.
 
+use super::backup::memory_tables;
 use super::binlog::Statement;
 use super::history::Promotion;
 use super::new_columns::{Fill, NewColumns};
@@ -21,6 +22,7 @@ const NOTE: &str = "crm-differs";
 /// How far the log was read. The note outlasts a reboot, but is written less often.
 const SEARCHED: Marker = Marker("searched");
 const SEARCHED_NOTE: &str = "crm-searched";
+const ROW_NOT_FOUND: &str = "1032";
 
 pub(super) fn reason(side: &SideDirectory) -> Option<String> {
     side.load(NOTE)
@@ -49,6 +51,19 @@ pub(super) fn filter_fault(
     let fault = own.or_else(|| promotion.is_filtered().then(of_primary))?;
     note(side, "a filter may have left out writes");
     Some(fault)
+}
+
+/// The log has rows, so a change to one that a restart has removed ends the replication.
+pub(super) fn note_missing_row(
+    server: &Server<'_>,
+    side: &SideDirectory,
+    state: &ServerState,
+    deadline: Deadline,
+) {
+    let is_stopped = !state.runs("SQL") && state.error("SQL") == Some(ROW_NOT_FOUND);
+    if is_stopped && memory_tables::were_emptied(server, deadline) {
+        note(side, "a restart has emptied its MEMORY tables");
+    }
 }
 
 /// Keeps the first reason.

@@ -233,6 +233,7 @@ fn check_replica(
         return needs_copy(server, &own_writes_fault(history));
     }
     let _ = side.note_followed(promotion, Some(&history.own));
+    divergence::note_missing_row(server, side, state, deadline);
     if let Some(fault) = option_fault(server, side, state, promotion, deadline) {
         return fault;
     }

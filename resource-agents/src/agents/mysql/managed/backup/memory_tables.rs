@@ -11,8 +11,12 @@ use crate::agents::mysql::client;
 use crate::agents::mysql::managed::Server;
 use crate::contract::deadline::Deadline;
 use crate::contract::{Failure, Outcome};
+use crate::replicated::Database;
+use crate::replicated::markers::Marker;
 use crate::shared::child;
 
+/// The process of the server that got the rows.
+const LOADED: Marker = Marker("memory-loaded");
 const READ_TIME: Duration = Duration::from_secs(15);
 const OPTIONS: [&str; 4] =
     ["--default-character-set=utf8mb4", "--binary-mode", "--skip-column-names", "--raw"];
@@ -61,6 +65,7 @@ pub(super) fn read(server: &Server<'_>) -> Result<File, Failure> {
 /// For the server that has just started on the copy. A row that does not fit is left out, like
 /// those that a restart loses.
 pub(in crate::agents::mysql::managed) fn load(server: &Server<'_>, mut rows: File) -> Outcome {
+    LOADED.set(server.call, &process(server))?;
     let deadline = server.call.context.deadline;
     let mut command = client::local_command(&server.instance, deadline)?;
     command
@@ -73,4 +78,19 @@ pub(in crate::agents::mysql::managed) fn load(server: &Server<'_>, mut rows: Fil
     let ran =
         rows.rewind().and_then(|()| child::wait(command.stdin(rows).spawn()?, deadline, || {}));
     ran.map(drop).map_err(|error| Failure::system("cannot load the MEMORY tables", &error))
+}
+
+/// Whether a replica has such tables, and has restarted since its copy.
+pub(in crate::agents::mysql::managed) fn were_emptied(
+    server: &Server<'_>,
+    deadline: Deadline,
+) -> bool {
+    let query = "SELECT COUNT(*) AS found FROM information_schema.tables \
+        WHERE engine = 'MEMORY' AND table_type NOT IN ('TEMPORARY', 'SYSTEM VIEW')";
+    LOADED.get(server.call) != Some(process(server))
+        && server.query(query, deadline).is_ok_and(|it| it.number("found") > Some(0))
+}
+
+fn process(server: &Server<'_>) -> String {
+    server.process().ok().flatten().unwrap_or_default().to_string()
 }
