@@ -1,6 +1,7 @@
 //! `settings` and `hba` of a managed service, as `crm check` and `crm apply` read them.
 
-use crm_config::{AgentCatalog, Checked, Effect, Lookup, check, describe_change, redact};
+use crm_config::{AgentCatalog, Checked, Effect, Here, Lookup, check, describe_change, redact};
+use crm_config::{check_in_force, check_replacement_here, with_meta_data};
 use crm_core::model::AgentRef;
 use crm_metadata::{SettingsCheck, SettingsFault};
 
@@ -48,6 +49,26 @@ fn each_mistake_is_refused_at_its_line_and_column() {
             found.cluster.is_none() && lines.iter().any(|line| line.contains(place)),
             "{keys}: {lines:#?}"
         );
+    }
+}
+
+#[test]
+fn keys_that_the_agent_ignores_are_refused_unless_they_are_in_force() {
+    for agent in ["mysql\n    datadir: /srv/db", "redis\n    sync: off"] {
+        let text = |keys| text(keys).replace("pgsql\n    datadir: /srv/pg", agent);
+        assert!(check("f", &text(""), &BuiltIn).cluster.is_some(), "{agent}");
+        for keys in ["settings: {max_connections: 300}", "hba: ['local all all peer']"] {
+            let text = text(keys);
+            let found = check("f", &text, &BuiltIn);
+            let says_why = found.diagnostics.iter().any(|it| it.one_line().contains("no effect"));
+            assert!(found.cluster.is_none() && says_why, "{agent}, {keys}");
+
+            let in_force = with_meta_data(&text, "", &BuiltIn);
+            assert!(check_in_force(&in_force).cluster.is_some(), "{agent}, {keys}");
+            let here = Here { in_force, ..Here::default() };
+            let edited = check_replacement_here("f", &format!("{text}# new\n"), &BuiltIn, &here);
+            assert!(edited.cluster.is_some(), "{agent}, {keys}");
+        }
     }
 }
 
