@@ -4,6 +4,7 @@ mod built_in;
 mod certificate;
 mod copies;
 mod ocf_name;
+mod procedures;
 
 use super::support::{Agent, HEARTBEAT, TWO, WEB, holds, patient, say, wait_whole};
 use crm_collections::SortedSet;
