@@ -44,10 +44,11 @@ impl Pair {
         self.lab.wait(words, LIMIT, has_it);
     }
 
+    /// The copies and old data on beta.
     fn side_directory(&self) -> Vec<String> {
         let files = std::fs::read_dir(self.lab.node("beta").disk.join("mysql/data/.crm"));
         let names = files.into_iter().flatten().flatten().map(|it| it.file_name());
-        names.map(|it| it.to_string_lossy().into_owned()).collect()
+        names.map(|it| it.to_string_lossy().into_owned()).filter(|it| it != "logs").collect()
     }
 }
 
@@ -107,22 +108,27 @@ fn the_standby_says_beforehand_why_a_copy_would_fail() {
     );
     let closed_port = "nft 'table ip fault { chain in { type filter hook input priority 0; \
         tcp dport != 3306 drop; }; }'";
+    let too_large = format!(
+        "cd {AT}/data/shop; fallocate -l 100M 0.junk; \
+         for n in $(seq $(($(df --output=size -BM . | tr -dc 0-9) / 100))); do ln 0.junk $n.junk; done"
+    );
     // Each fault is found earlier in the check than the one before it.
     for (node, fault, words) in [
-        ("alpha", &*format!("fallocate -l 200M {AT}/data/shop/large.MYD"), ""),
-        ("beta", &format!("mount -t tmpfs -o size=50m none {AT}/data"), "MiB free"),
-        ("beta", &format!("umount {AT}/data; {other_version}"), "mariadb-backup is 10.5"),
+        ("alpha", &*too_large, "MiB free"),
+        ("beta", &other_version, "mariadb-backup is 10.5"),
         ("alpha", &format!("mount --bind /dev/null {tool}"), "on alpha, mariadb-backup is missing"),
         ("alpha", closed_port, "open TCP port"),
         ("beta", "mount --bind /dev/null /usr/bin/mbstream", "install the package mariadb-backup"),
     ] {
         shell(lab, node, fault);
-        if !words.is_empty() {
-            pair.wait_problem(words);
-        }
+        pair.wait_problem(words);
     }
 
-    shell(lab, "alpha", &format!("umount {tool}; nft delete table ip fault"));
+    shell(
+        lab,
+        "alpha",
+        &format!("rm {AT}/data/shop/*.junk; umount {tool}; nft delete table ip fault"),
+    );
     shell(lab, "beta", &format!("umount {tool} /usr/bin/mbstream"));
     lab.wait("the fault is over", LIMIT, |_| pair.copy("beta").problem.is_none());
     lab.wait("nothing listens", LIMIT, |lab| {
