@@ -13,10 +13,10 @@ const WRITES: &str = "INSERT INTO aria VALUES (); INSERT INTO kinds (x) VALUES (
     RENAME TABLE swapped TO t, spare TO swapped, t TO spare; \
     TRUNCATE periods; ALTER TABLE periods ADD n INT; ALTER TABLE periods DROP n; \
     CREATE OR REPLACE TABLE fresh SELECT RAND() AS n";
-/// A replica counts each table's next number by itself, and runs no event.
+/// A replica counts each table's next number by itself, and root may not write there.
 const DEFINITIONS: &str = "mariadb-dump --no-defaults -S /run/lock/mysqld/socket --force --compact \
-    --no-data --routines --system=users,servers,timezones --databases shop 'no tables' 2>&1 \
-    | sed -E 's/AUTO_INCREMENT=[0-9]+//; s/ DATA DIRECTORY=.*//; s/(_bin|_ci);$/\\1/'";
+    --no-data --routines --system=users,servers,timezones --databases shop 'no tables' \
+    | sed -E 's/AUTO_INCREMENT=[0-9]+//; s/ DATA DIRECTORY=.*//; /^GRANT .* TO `root`/d'";
 
 impl Pair {
     /// Unlike `ask_node`, it waits for long statements.
