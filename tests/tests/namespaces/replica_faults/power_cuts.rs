@@ -1,4 +1,4 @@
-//! Both machines of a Redis pair lose their power, and with it what was not on their disks yet.
+//! Both machines of a pair lose their power, with or without the time to shut down.
 
 use super::servers::{Kind, REDIS_AT};
 use super::{LIMIT, Trial};
@@ -61,5 +61,40 @@ fn after_two_power_cuts_redis_lacks_at_most_its_last_two_seconds() {
         say(format!("{} of {} rows lost; {late} were from the last 2 s", missing.len(), all.len()));
         assert!(!missing.iter().any(|row| due.contains(row)), "{missing:?}\n{}", trial.lab.logs());
         trial.lost.extend(&missing);
+    }
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run replicas"]
+fn r14_a_shutdown_of_both_machines_loses_no_row() {
+    use {Kind::*, SyncMode::*};
+    for (kind, sync) in [(Redis, Off), (Mariadb, Off), (Mariadb, On)] {
+        let mut trial = Trial::with(kind, Options::new(TWO, 1), Agent::BuiltIn(sync));
+        let (_, replica) = trial.wait_writes();
+        trial.wait_replica(replica, LIMIT);
+
+        let daemons = TWO.iter().map(|name| trial.lab.node(name));
+        let daemons = Vec::from_iter(daemons.map(|it| (it, it.daemon_pid().expect("a daemon"))));
+        std::thread::scope(|scope| {
+            for &(node, pid) in &daemons {
+                scope.spawn(move || node.run("kill", &[&pid.to_string()]));
+            }
+        });
+        let have_ended = || daemons.iter().all(|(node, _)| node.daemon_pid().is_none());
+        trial.wait("the daemons end", LIMIT, |_| have_ended());
+        for node in TWO {
+            assert!(pids(&trial.lab, node, kind.program()).is_empty(), "{}", trial.lab.logs());
+            trial.lab.power_off(node);
+        }
+
+        for node in TWO {
+            trial.lab.power_on(node);
+            kind.mount_disk(&trial.lab, node);
+        }
+        TWO.iter().for_each(|node| trial.lab.node_mut(node).start_daemon(&[]));
+        let ((primary, replica), expected) = (trial.wait_writes(), trial.expected());
+        let missing = &expected - &kind.rows(&trial.lab, primary).expect("the rows");
+        assert!(missing.is_empty(), "{kind:?}: {missing:?}\n{}", trial.lab.logs());
+        trial.wait_equal_copies(primary, replica);
     }
 }
