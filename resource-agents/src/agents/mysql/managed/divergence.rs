@@ -11,7 +11,7 @@ use super::new_columns::{Fill, NewColumns};
 use super::queries::identifier;
 use super::server_state::ServerState;
 use super::side_directory::SideDirectory;
-use super::{Server, filters, server_report};
+use super::{Server, filters, listed_log, server_report};
 use crate::contract::deadline::Deadline;
 use crate::replicated::QueryError;
 use crate::replicated::markers::Marker;
@@ -96,8 +96,14 @@ pub(super) fn search_log(
     }
 
     let half = deadline.at_most(deadline.remaining() / 2);
-    let read = || log.replicated_statements(&side.datadir, from..end, half);
-    let (statements, reached) = side.work("read the binary log", read).ok()?;
+    let (statements, reached) =
+        if ["encrypt_binlog", "log_bin_compress"].iter().any(|it| state.0.is_on(it)) {
+            let files = side.work("list the binary log", || log.files(&side.datadir)).ok()?;
+            listed_log::replicated_statements(server, log.server_id, &files, from..end, half)
+        } else {
+            let read = || log.replicated_statements(&side.datadir, from..end, half);
+            side.work("read the binary log", read).ok()?
+        };
     let mut has_judged = false;
     for Statement { database, text } in statements {
         let Some(columns) = NewColumns::parse(&database, &text) else { continue };

@@ -14,6 +14,7 @@ mod gtids;
 mod history;
 mod kept_logs;
 mod launch;
+mod listed_log;
 mod log_reset;
 mod lost_writes;
 mod new_columns;
