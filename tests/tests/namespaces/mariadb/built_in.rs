@@ -1,5 +1,7 @@
 //! The agent `mysql`: copies, the replica's own statements, `sync`, and servers that fail.
 
+mod options;
+
 use super::{AT, LIMIT, Pair, shell};
 use crate::support::{Agent, TWO, WEB, holds, pids};
 use crm_core::model::SyncMode;
