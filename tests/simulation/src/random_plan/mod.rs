@@ -7,7 +7,7 @@ use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::faults::assumptions::Assumption;
 use crm_sim::faults::plan::{Begin, Plan, Profile};
 use crm_sim::faults::{Act, Blow, Fault, Kind, Trigger, Wish};
-use crm_sim::layouts::{FEWER_VOTERS, Layout};
+use crm_sim::layouts::{FEWER, FEWER_VOTERS, Layout};
 use crm_sim::models::agents::Mood;
 use crm_sim::models::fence::Device;
 use crm_sim::models::network::{Path, Weather};
@@ -88,6 +88,10 @@ pub fn draw(seed: u64, layout: Layout, profile: Option<Profile>) -> Plan {
         }
         _ => Begin::Founded,
     };
+    if matches!(begin, Begin::Stale { .. }) {
+        // No resync ends this mark, so a removed group could never be added again (R33).
+        acts.retain(|act| act.wish != Wish::Apply { revision: FEWER });
+    }
     let survives = layout.survives_one && random.chance(600);
     let last_blow = survives.then(|| random.index(layout.nodes.len()));
     let mut plan =
