@@ -110,7 +110,8 @@ fn the_standby_says_beforehand_why_a_copy_would_fail() {
         tcp dport != 3306 drop; }; }'";
     let too_large = format!(
         "cd {AT}/data/shop; fallocate -l 100M 0.junk; \
-         for n in $(seq $(($(df --output=size -BM . | tr -dc 0-9) / 100))); do ln 0.junk $n.junk; done"
+         for n in $(seq $(($(df --output=size -BM . | tr -dc 0-9) / 100))); \
+         do ln 0.junk $n.junk; done"
     );
     // Each fault is found earlier in the check than the one before it.
     for (node, fault, words) in [
@@ -153,7 +154,7 @@ fn i4_a_slow_copy_outlasts_its_timeout_and_holds_no_lock_while_it_waits() {
     pair.wait_standby("beta");
     // About 45 s for the table, which is read under the backup's locks.
     let slow = "nft 'table ip slow { chain in { type filter hook input priority 0; \
-        ip protocol tcp tcp sport != 3306 limit rate over 2 mbytes/second burst 1 mbytes drop; }; }'";
+        tcp sport != 3306 limit rate over 2 mbytes/second burst 1 mbytes drop; }; }'";
     shell(lab, "beta", slow);
     let has_file =
         |_: &_| lab.node("beta").disk.join("mysql/data/.crm/new/shop/large.MYD").exists();

@@ -198,7 +198,8 @@ fn with_sslrootcert_a_replica_connects_only_with_verified_tls() {
     let address = pair.lab.address("alpha", 0);
     let script = format!(
         "cd {at}; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=db \
-         -keyout db.key -out db.crt -addext subjectAltName=IP:{address},DNS:{address}; chmod 644 db.*; \
+         -keyout db.key -out db.crt -addext subjectAltName=IP:{address},DNS:{address}; \
+         chmod 644 db.*; \
          crm config | sed 's|agent: mysql|&, sslrootcert: {at}/db.crt|' >new.yaml; \
          crm apply new.yaml --yes"
     );
