@@ -136,7 +136,9 @@ fn first_with_key(listener: &TcpListener, config: &Arc<ServerConfig>) -> io::Res
         let (socket, config, done) =
             (with_timeouts(socket, RECEIVER_TIME)?, config.clone(), done.clone());
         std::thread::Builder::new().spawn(move || {
-            let _ = keys::accept(socket, config).map(|sender| done.send(sender));
+            if let Ok(sender) = keys::accept(socket, config) {
+                let _ = done.send(sender);
+            }
         })?;
         handshakes += 1;
     }
