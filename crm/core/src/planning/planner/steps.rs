@@ -18,7 +18,7 @@ use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{Hold, Holds, Placement, apply_holds, place};
-use crate::planning::copies::{Kept, note_reported_copies};
+use crate::planning::copies::{Kept, note_reported_copies, update_complete_copies};
 use crate::planning::databases::{
     carry_primaries, discount_stale_primaries, note_chosen_positions, note_grants,
 };
@@ -221,7 +221,9 @@ impl Planner {
         }
         let decided = self.moves.change_grants(scene, next, &placement, nodes, wake_up);
 
-        // The ledgers and the restarts of services follow the new grants in the same record.
+        // The ledgers and the restarts of services follow the new grants in the same record. So do
+        // the complete copies, because the record that ends a grant may be a site's last one.
+        update_complete_copies(scene, next, &survey.nodes, out);
         note_chosen_positions(scene, next);
         note_grants(next, scene.cluster);
         self.runs.advance_services(scene, next, &survey.nodes, &placement, wake_up, out);

@@ -52,6 +52,24 @@ fn r48_the_copy_that_returns_alone_from_a_common_shutdown_becomes_the_only_valid
     }
 }
 
+/// A coordinator that leaves too makes no further record.
+#[test]
+fn r48_the_record_that_ends_the_last_grant_names_the_complete_copy() {
+    for (owner, other) in ORDERS {
+        let (mut lab, db) = (serving(owner, other), "db".into());
+        for node in [other, owner] {
+            lab.handle(&node.into(), Input::Shutdown { how: Shutdown::Leave });
+        }
+        for _ in 0..5000 {
+            if lab.record().owner(&db).is_some() {
+                lab.run(Span::millis(1));
+            }
+        }
+        let complete = lab.record().complete_copies.get(&db);
+        assert!(complete.is_some_and(|it| it.contains(&owner.into())), "{:#?}", lab.log);
+    }
+}
+
 #[test]
 fn r48_a_copy_proves_nothing_if_the_group_has_run_since_its_shutdown() {
     for (owner, other) in ORDERS {
