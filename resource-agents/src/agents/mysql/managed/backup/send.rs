@@ -138,7 +138,9 @@ fn command(server: &Server<'_>, side: &SideDirectory, socket: &Path) -> Result<C
     };
     instance.account.iter().for_each(|account| account.log_in(&mut command));
     command
-        .args(["--backup", "--stream=xbstream", "--protocol=socket", "--skip-ssl"])
+        .args(["--backup", "--stream=xbstream", "--protocol=socket"])
+        // The relay offers no TLS.
+        .arg("--disable-ssl-verify-server-cert")
         .arg(format!("--socket={}", socket.display()))
         .arg(format!("--databases-exclude={}", NO_DATABASES.join(" ")))
         .arg(format!("--target-dir={}", side.datadir.display()))

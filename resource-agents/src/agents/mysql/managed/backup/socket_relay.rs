@@ -18,6 +18,8 @@ use crate::contract::Failure;
 use crate::replicated::as_owner;
 use crate::shared::syscall::Credentials;
 
+const HEAD_BYTES: usize = 4;
+
 /// The arguments of `BACKUP STAGE`, in their order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
@@ -81,7 +83,9 @@ fn relay(client: UnixStream, server: &Path, stages: Sender<StageRequest>) -> io:
     let server = UnixStream::connect(server)?;
     let (mut from_server, mut to_client) = (server.try_clone()?, client.try_clone()?);
     Builder::new().spawn(move || {
-        let _ = io::copy(&mut from_server, &mut to_client);
+        let _ = read_packet(&from_server)
+            .and_then(|greeting| to_client.write_all(&without_tls(greeting)))
+            .and_then(|()| io::copy(&mut from_server, &mut to_client));
         to_client.shutdown(Shutdown::Both)
     })?;
     Builder::new().spawn(move || {
@@ -91,23 +95,37 @@ fn relay(client: UnixStream, server: &Path, stages: Sender<StageRequest>) -> io:
     Ok(())
 }
 
-/// A packet has three bytes for its length, and one for its number.
+/// A packet begins with three bytes for its length, and one for its number.
+fn read_packet(mut input: &UnixStream) -> io::Result<Vec<u8>> {
+    let mut head = [0; HEAD_BYTES];
+    input.read_exact(&mut head)?;
+    let mut body = vec![0; (u32::from_le_bytes(head) & 0x00ff_ffff) as usize];
+    input.read_exact(&mut body)?;
+    Ok([&head[..], &body].concat())
+}
+
+/// In MariaDB 11 the program takes any offer of TLS, which would hide its statements.
+fn without_tls(mut greeting: Vec<u8>) -> Vec<u8> {
+    // The capabilities come 13 bytes after the version's text, and TLS is their bit 11.
+    let text = greeting.iter().skip(HEAD_BYTES).position(|byte| *byte == 0);
+    if let Some(byte) = text.and_then(|length| greeting.get_mut(HEAD_BYTES + length + 15)) {
+        *byte &= !0x08;
+    }
+    greeting
+}
+
 fn pass_packet(
-    mut client: &UnixStream,
+    client: &UnixStream,
     mut server: &UnixStream,
     stages: &Sender<StageRequest>,
 ) -> io::Result<()> {
-    let mut head = [0; 4];
-    client.read_exact(&mut head)?;
-    let mut body = vec![0; (u32::from_le_bytes(head) & 0x00ff_ffff) as usize];
-    client.read_exact(&mut body)?;
-
-    if let Some(stage) = stage_in(&body) {
+    let packet = read_packet(client)?;
+    if let Some(stage) = packet.get(HEAD_BYTES..).and_then(stage_in) {
         let (permit, waiting) = mpsc::channel();
         stages.send((stage, permit)).map_err(|_| io::ErrorKind::BrokenPipe)?;
         let _ = waiting.recv();
     }
-    server.write_all(&[&head[..], &body].concat())
+    server.write_all(&packet)
 }
 
 fn stage_in(packet: &[u8]) -> Option<Stage> {
