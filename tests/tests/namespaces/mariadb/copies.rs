@@ -16,7 +16,7 @@ const WRITES: &str = "INSERT INTO aria VALUES (); INSERT INTO kinds (x) VALUES (
 /// A replica counts each table's next number by itself, and root may not write there.
 const DEFINITIONS: &str = "mariadb-dump --no-defaults -S /run/lock/mysqld/socket --force --compact \
     --no-data --routines --system=users,servers,timezones --databases shop 'no tables' \
-    | sed -E 's/AUTO_INCREMENT=[0-9]+//; s/ DATA DIRECTORY=.*//; /^GRANT .* TO `root`/d'";
+    | sed -E 's/AUTO_INCREMENT=[0-9]+//; s/ DATA DIRECTORY=[^;]*//; /^GRANT .* TO `root`/d'";
 
 impl Pair {
     /// Unlike `ask_node`, it waits for long statements.
@@ -93,6 +93,7 @@ fn i8_a_copy_under_writes_and_ddl_equals_an_awkward_database() {
     // The former primary restarts, and so loses the rows of its MEMORY table.
     pair.switch_over("beta", "alpha");
     pair.run_sql("beta", WRITES);
+    lab.wait("it takes a new copy", LIMIT, |lab| lab.logs().contains("new copy from beta"));
     pair.wait_standby("alpha");
     assert_eq!(pair.checksums("alpha"), pair.checksums("beta"));
 }
