@@ -122,7 +122,7 @@ pub(crate) fn accept() -> Result<Sender, Failure> {
     accepted().map_err(|error| Failure::system("no receiver has connected", &error))
 }
 
-/// Each handshake has its own thread, so that a silent stranger does not hold up the receiver.
+/// Each handshake has its own thread, so that an idle client does not hold up the receiver.
 fn first_with_key(listener: &TcpListener, config: &Arc<ServerConfig>) -> io::Result<Sender> {
     let (deadline, (done, authenticated)) = (Deadline::after(LISTEN_TIME), mpsc::channel());
     listener.set_nonblocking(true)?;
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn only_the_holder_of_the_one_time_key_gets_a_byte() {
-        let [sender, receiver, stranger] = [(); 3].map(|()| OneTimeKey::new().unwrap());
+        let [sender, receiver, unknown] = [(); 3].map(|()| OneTimeKey::new().unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (address, key) = (listener.local_addr().unwrap(), sender.public());
         let config = sender.server_config(receiver.public()).unwrap();
@@ -164,8 +164,8 @@ mod tests {
         };
 
         let mut silent = connect(None, address).unwrap();
-        assert!(read(&stranger, &key).is_err());
-        assert!(read(&receiver, &stranger.public()).is_err(), "another sender is refused too");
+        assert!(read(&unknown, &key).is_err());
+        assert!(read(&receiver, &unknown.public()).is_err(), "another sender is refused too");
         assert!(matches!(read(&receiver, &key), Ok(Frame::Data(data)) if data == b"rows"));
 
         serving.join().unwrap().unwrap();

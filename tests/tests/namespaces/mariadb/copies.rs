@@ -48,7 +48,8 @@ impl Pair {
     fn side_directory(&self) -> Vec<String> {
         let files = std::fs::read_dir(self.lab.node("beta").disk.join("mysql/data/.crm"));
         let names = files.into_iter().flatten().flatten().map(|it| it.file_name());
-        names.map(|it| it.to_string_lossy().into_owned()).filter(|it| it != "logs").collect()
+        let names = names.map(|name| name.to_string_lossy().into_owned());
+        names.filter(|name| name != "logs").collect()
     }
 }
 
