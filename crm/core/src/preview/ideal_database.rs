@@ -166,6 +166,7 @@ fn follow_on(
         Server::Standby => (Data::Standby, Some(STANDBY)),
         _ => (copy.data, None),
     };
+    let has_run = copy.server != Server::Stopped;
     *copy = CopyReport {
         server,
         data,
@@ -173,6 +174,8 @@ fn follow_on(
         timeline: timeline.or(copy.timeline),
         position: CAUGHT_UP,
         end: CAUGHT_UP,
+        // A stopped server reports one only if its files were replaced.
+        data_position: copy.data_position.filter(|_| server != Server::Stopped || !has_run),
         stopped_at: (is_named && role.is_none()).then_some(LAST_RECORD),
         ..std::mem::take(copy)
     };
