@@ -148,7 +148,7 @@ fn could_go_on(record: &Record, dead: &SortedSet<NodeId>) -> bool {
 fn forget_sync_state(first: &mut Record, cluster: &Cluster, group: &GroupId, node: &NodeId) {
     let Some(service) = cluster.managed_by(group) else { return };
     let Some(ledger) = first.ledgers.get_mut(&service.id) else { return };
-    ledger.shutdown_point = None;
+    ledger.forget_last_report();
     if ledger.standbys.remove(node).is_some() && service.sync != SyncMode::Off {
         let joining = Standby { standing: SyncState::Joining, since: first.stamp };
         ledger.standbys.insert(node.clone(), joining);

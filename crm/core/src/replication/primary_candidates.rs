@@ -231,8 +231,7 @@ impl Candidates<'_> {
     ) -> Result<Position, String> {
         // A promotion that never took effect has acknowledged nothing, so the primary before it
         // still has everything.
-        let in_vain =
-            old.is_some_and(|old| (old.server, old.data) == (Server::Stopped, Data::Standby));
+        let in_vain = old.map_or(self.ledger.left_unpromoted, CopyReport::is_unpromoted);
         let goes_back = in_vain && self.ledger.former.as_ref() == Some(node);
         let believed = copy.data == Data::Primary && !Rule::OldPrimaryRejoins.holds();
         if (goes_back || believed) && self.ledger.defect(copy).is_none() {

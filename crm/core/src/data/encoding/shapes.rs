@@ -121,6 +121,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Ledger", "", 17, 6),
     ("Ledger", "", 19, 7),
     ("Ledger", "", 23, 8),
+    ("Ledger", "", 24, 9),
     ("CopyReport", "", 17, 4),
     ("CopyReport", "", 22, 5),
     ("CopyReport", "", 24, 7),

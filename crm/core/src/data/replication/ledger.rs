@@ -80,6 +80,9 @@ pub struct Ledger {
     /// The end of the log of a primary that has stopped cleanly, and whose node has left. A standby
     /// that has reached this point has every commit.
     pub shutdown_point: Option<LogPoint>,
+    /// The primary's node has left before its promotion took effect, so the former primary still
+    /// has every commit.
+    pub left_unpromoted: bool,
 }
 
 /// One promotion: which node wrote this timeline, and where the timeline left the one before.
@@ -224,7 +227,8 @@ impl Ledger {
     /// The data on `node` count from now on. Every standby has to catch up with them anew.
     pub(crate) fn hand_to(&mut self, node: &NodeId, service: &Service, since: Stamp) {
         self.former = Some(std::mem::replace(&mut self.primary, node.clone()));
-        (self.opened, self.published, self.shutdown_point) = (false, None, None);
+        (self.opened, self.published) = (false, None);
+        self.forget_last_report();
         let acknowledged = self.progress.take().and_then(|mut old| old.acknowledged.remove(node));
         self.progress = acknowledged.map(|written| Progress::new(since, written));
         self.renew.remove(node);
@@ -233,6 +237,19 @@ impl Ledger {
         self.data_positions.clear();
         (self.quorum, self.final_position, self.verified) = (None, None, None);
         self.require_a_standby(service, since);
+    }
+
+    /// Drops what the primary's node reported when it left, because its data may change again.
+    pub(crate) fn forget_last_report(&mut self) {
+        (self.shutdown_point, self.left_unpromoted) = (None, false);
+    }
+
+    /// Whether these data are those of a primary that stopped cleanly, and whose successor has
+    /// continued from their end.
+    pub(crate) fn was_handed_over(&self, copy: &CopyReport) -> bool {
+        let next = self.promotions.iter().find(|it| Some(it.timeline) > copy.timeline);
+        let ends = copy.timeline.and(copy.stopped_at).zip(next.and_then(|it| it.fork));
+        copy.data == Data::Primary && ends.is_some_and(|(last, fork)| last < fork)
     }
 
     /// With `sync: required`, commits always wait for some standby. Until one streams, they wait

@@ -232,6 +232,11 @@ impl CopyReport {
         LogPoint { timeline: self.timeline.unwrap_or(0), fork: self.fork, position }
     }
 
+    /// For the node that was chosen as the primary: whether its promotion has had no effect.
+    pub(crate) fn is_unpromoted(&self) -> bool {
+        (self.server, self.data) == (Server::Stopped, Data::Standby)
+    }
+
     /// The point that a standby must reach to have the last record of this cleanly stopped primary.
     pub(crate) fn shutdown_point(&self) -> Option<LogPoint> {
         self.stopped_at.map(|last| self.point(Position(last.0.saturating_add(1))))

@@ -6,7 +6,7 @@ use super::primary_report::note_primary_report;
 use super::{CopyReports, Replicas, Situations};
 use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
-use crate::data::replication::{Data, Ledger, Progress, SOME_DATA, Server};
+use crate::data::replication::{CopyReport, Data, Ledger, Progress, SOME_DATA, Server};
 use crate::data::status::event::{Event, EventData};
 use crate::model::{Cluster, Service};
 use crate::outbox::Outbox;
@@ -29,6 +29,8 @@ const KNOWS_INTERRUPTIONS: u8 = 6;
 const KNOWS_DATA_POSITIONS: u8 = 7;
 /// The protocol version that knows [`Ledger::shutdown_point`].
 const KNOWS_SHUTDOWN_POINT: u8 = 8;
+/// The protocol version that knows [`Ledger::left_unpromoted`].
+const KNOWS_UNPROMOTED: u8 = 9;
 
 /// Brings the ledgers up to date, and returns for the group of each service which nodes may get it.
 pub(crate) fn elect_primaries(
@@ -90,7 +92,7 @@ pub(crate) fn elect_primaries(
             replace_broken_primary(next, service, &copies);
         }
         if view.all_understand(KNOWS_SHUTDOWN_POINT) {
-            note_shutdown_point(next, service, &copies);
+            note_last_report(view, next, service, &copies);
         }
         notices.extend(reported.unwrap_or_default());
         events.extend(notices.into_iter().map(|data| Event::from(data).group(&service.group_id())));
@@ -185,18 +187,19 @@ fn note_rollback(
 }
 
 /// R20: the recorded primary is no longer in doubt when every other copy is back and shows that it
-/// was never promoted. Only a copy with timelines can show that.
+/// has taken no writes since. Only a copy with timelines can show that.
 fn unmark_only_primary(next: &mut Record, service: &Service, copies: &CopyReports<'_>) {
-    let Some(primary) = next.ledgers.get(&service.id).map(|it| it.primary.clone()) else { return };
-    let group = service.group_id();
+    let Some(ledger) = next.ledgers.get(&service.id) else { return };
+    let (group, primary) = (service.group_id(), ledger.primary.clone());
     let copy_on = |node: &NodeId| copies.get(node).copied().flatten();
     let Some(timeline) = copy_on(&primary).and_then(|copy| copy.timeline) else { return };
-    let is_standby = |node: &NodeId| {
-        let standby = copy_on(node).filter(|copy| copy.data == Data::Standby);
-        standby.and_then(|copy| copy.timeline).is_some_and(|theirs| theirs <= timeline)
+    let is_older = |copy: &CopyReport| {
+        copy.timeline.is_some_and(|theirs| theirs <= timeline)
+            && (copy.data == Data::Standby || ledger.was_handed_over(copy))
     };
     let is_in_doubt = next.is_stale(&group, &primary) && !next.is_surely_stale(&group, &primary);
-    if is_in_doubt && service.nodes.iter().filter(|node| **node != primary).all(is_standby) {
+    let mut others = service.nodes.iter().filter(|node| **node != primary);
+    if is_in_doubt && others.all(|node| copy_on(node).is_some_and(is_older)) {
         next.unmark(&group, &primary);
     }
 }
@@ -271,8 +274,13 @@ fn note_primary_stop(next: &mut Record, service: &Service, copies: &CopyReports<
     }
 }
 
-/// Records where the log of a primary ends whose node leaves, because its report leaves with it.
-fn note_shutdown_point(next: &mut Record, service: &Service, copies: &CopyReports<'_>) {
+/// Records the state of a primary whose node leaves, because its report leaves with it.
+fn note_last_report(
+    view: View<'_>,
+    next: &mut Record,
+    service: &Service,
+    copies: &CopyReports<'_>,
+) {
     let Some(ledger) = next.ledgers.get_mut(&service.id) else { return };
     let stop_ordered = match next.grants.get(&service.group_id()) {
         Some(grant) => (grant.state == GrantState::Ending).then_some(grant.since),
@@ -287,6 +295,10 @@ fn note_shutdown_point(next: &mut Record, service: &Service, copies: &CopyReport
         && ledger.defect(primary).is_none()
         && next.intents.leaving.contains(&ledger.primary);
     ledger.shutdown_point = primary.shutdown_point().filter(|_| is_final);
+    ledger.left_unpromoted = is_final
+        && ledger.former.is_some()
+        && primary.is_unpromoted()
+        && view.all_understand(KNOWS_UNPROMOTED);
 }
 
 /// R29: records the position for which a standby has just been chosen. Its node confirms that
@@ -329,7 +341,9 @@ pub(crate) fn note_grants(next: &mut Record, cluster: &Cluster) {
         };
         ledger.vacant = None;
         ledger.failing_back &= grant.state != GrantState::Held;
-        ledger.shutdown_point.take_if(|_| grant.state == GrantState::Held);
+        if grant.state == GrantState::Held {
+            ledger.forget_last_report();
+        }
         // Until the primary serves, the check of its data position needs to know of a clean stop.
         let is_checked = !ledger.data_positions.is_empty();
         if grant.state == GrantState::Held && !is_checked {

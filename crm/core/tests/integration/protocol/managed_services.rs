@@ -135,6 +135,26 @@ fn r14_a_standby_stops_after_its_primary_when_the_site_shuts_down() {
 }
 
 #[test]
+fn r14_the_former_primary_returns_alone_only_if_its_successor_left_unpromoted() {
+    for was_promoted in [false, true] {
+        let mut lab = served("device a b c | db@a,b:sync=on");
+        let b = lab.machines.get_mut(&"b".into()).expect("a machine");
+        b.database.stays_standby = !was_promoted;
+        shut_down(&mut lab, "a");
+        until(&mut lab, |lab| ledger(lab).primary.as_str() == "b");
+        until(&mut lab, |lab| !was_promoted || lab.primaries("db") == ["b"]);
+        shut_down(&mut lab, "b");
+        lab.run(Span::secs(10));
+
+        ["a", "b"].iter().for_each(|node| lab.crash(&(*node).into()));
+        lab.boot(&"a".into());
+        lab.run(Span::secs(40));
+        let expected = Vec::from_iter((!was_promoted).then_some("a"));
+        assert_eq!(lab.primaries("db"), expected, "{:#?}", lab.log);
+    }
+}
+
+#[test]
 fn r14_a_standby_that_shuts_down_alone_waits_for_nothing() {
     let mut lab = served("device a b witness | db@a,b:sync=on");
     shut_down(&mut lab, "b");

@@ -188,3 +188,26 @@ fn r20_the_wait_of_a_primary_ends_when_the_other_copy_returns_as_a_standby() {
         assert_eq!(writers(&lab), Vec::from_iter((!was_promoted).then_some("a")), "{:#?}", lab.log);
     }
 }
+
+#[test]
+fn r20_the_wait_of_a_primary_ends_when_its_predecessor_returns_unchanged() {
+    for (last_record, expected) in [("0/FF", vec!["b"]), ("0/100", vec![])] {
+        let mut lab = serving("a b", DATABASE);
+        let b = lab.machines.get_mut(&"b".into()).expect("a machine");
+        b.database.timeline = Some(("2", "0/100"));
+        ask(&mut lab, "a", 2, Command::Standby { node: "a".into() });
+        lab.run(Span::secs(10));
+        assert_eq!(writers(&lab), ["b"], "{:#?}", lab.log);
+
+        ["b", "a"].iter().for_each(|node| leave(&mut lab, node));
+        boot(&mut lab, "b");
+        confirm(&mut lab, "b", "a");
+        assert_eq!(writers(&lab), [""; 0], "{:#?}", lab.log);
+
+        let a = lab.machines.get_mut(&"a".into()).expect("a machine");
+        a.database.last_record = Some(last_record);
+        boot(&mut lab, "a");
+        lab.run(Span::secs(30));
+        assert_eq!(writers(&lab), expected, "{:#?}", lab.log);
+    }
+}

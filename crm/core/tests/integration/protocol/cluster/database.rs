@@ -26,6 +26,10 @@ pub(crate) struct Database {
     pub(crate) last_record: Option<&'static str>,
     /// The system identifier, if a test has changed it.
     pub(crate) system: Option<&'static str>,
+    /// The timeline, and where it began, if a test has changed it.
+    pub(crate) timeline: Option<(&'static str, &'static str)>,
+    /// A promotion has no effect.
+    pub(crate) stays_standby: bool,
 }
 
 impl Lab {
@@ -60,6 +64,7 @@ impl Lab {
                     database.renewed = roles.renew.or(database.renewed);
                 }
             }
+            Action::Promote if database.stays_standby => {}
             Action::Promote => (database.follows, database.awaits) = (None, roles.sync.clone()),
             Action::Sync => database.awaits.clone_from(&roles.sync),
             Action::Stop | Action::Demote => drop(machine.running.remove(service)),
@@ -82,10 +87,12 @@ impl Lab {
         let flushed = |node: &NodeId| self.machines[node].database.flushed.unwrap_or(POSITION);
         let standbys: Vec<_> = standbys.map(|node| format!("{node}={}", flushed(node))).collect();
         let awaits: Vec<_> = database.awaits.iter().map(NodeId::as_str).collect();
+        let (timeline, fork) = database.timeline.unwrap_or(("1", ""));
         let attributes = [
             ("data", if database.follows.is_some() { "standby" } else { "primary" }),
             ("system", database.system.unwrap_or("1")),
-            ("timeline", "1"),
+            ("timeline", timeline),
+            ("fork", fork),
             ("settings", "checked"),
             ("position", database.end.unwrap_or(POSITION)),
             ("end", database.end.unwrap_or(POSITION)),
