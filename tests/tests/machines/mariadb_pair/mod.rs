@@ -1,7 +1,8 @@
 //! I8: seeded random faults on a MariaDB pair with `sync: on`, while clients write numbered rows.
 //! A power cut loses what the guest has not flushed.
 //!
-//! `CRM_FAULTS` is the number of faults, and `CRM_SEED` chooses them.
+//! `CRM_FAULTS` is the number of faults, and `CRM_SEED` chooses them. `CRM_KINDS=Power` leaves
+//! only the kinds with that word in their name.
 
 mod judge;
 mod site;
@@ -53,10 +54,10 @@ fn i8_no_acknowledged_row_is_lost_in_random_faults() {
     judge::wait_whole(&mut site);
 
     // Each kind comes once before any comes again.
-    let mut deck = Vec::new();
+    let (mut deck, word) = (Vec::new(), std::env::var("CRM_KINDS").unwrap_or_default());
     for number in 1..=faults {
         if deck.is_empty() {
-            deck.extend(FAULTS);
+            deck.extend(FAULTS.into_iter().filter(|it| format!("{it:?}").contains(&word)));
             rng.shuffle(&mut deck);
         }
         let fault = deck.remove(0);
@@ -68,8 +69,9 @@ fn i8_no_acknowledged_row_is_lost_in_random_faults() {
         }
         site.log("the pair is whole");
     }
-    let rows = site.writes();
-    site.log(&format!("{faults} faults, {rows} rows acknowledged, none lost"));
+    let (rows, read) = (site.writes(), site.rows_in("/run/read").len());
+    assert!(read > 0, "no row was read");
+    site.log(&format!("{faults} faults, {rows} rows acknowledged, {read} read, none lost"));
 }
 
 /// Injects the fault among commits at full speed, and lets the cluster react. Afterwards the

@@ -94,7 +94,7 @@ impl Site {
         println!("{}", site.nodes[0].until("crm service init db --yes", LONG).unwrap());
 
         site.client.write_file("/root/clients.py", include_str!("clients.py")).unwrap();
-        site.client.ok(": >/run/acknowledged").unwrap();
+        site.client.ok("touch /run/acknowledged /run/read").unwrap();
         site.client.spawn(&format!("exec python3 /root/clients.py {SERVICE} {CLIENTS}")).unwrap();
         site
     }
@@ -124,9 +124,16 @@ impl Site {
         }
     }
 
+    /// A row that a session has read counts too.
     pub(super) fn acknowledged(&mut self) -> SortedSet<u64> {
+        let mut rows = self.rows_in("/run/acknowledged");
+        rows.extend(self.rows_in("/run/read"));
+        rows
+    }
+
+    pub(super) fn rows_in(&mut self, file: &str) -> SortedSet<u64> {
         // A line may be half written.
-        let text = self.client.ok("cat /run/acknowledged").unwrap();
+        let text = self.client.ok(&format!("cat {file}")).unwrap();
         numbers(text.rsplit_once('\n').unwrap_or_default().0)
     }
 
