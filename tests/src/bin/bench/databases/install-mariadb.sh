@@ -21,7 +21,7 @@ INSERT INTO shop.counter VALUES (1, 0);
 CREATE USER app@'%';
 GRANT ALL ON shop.* TO app@'%';
 CREATE USER repl@'%' IDENTIFIED BY 'secret', repl@localhost IDENTIFIED BY 'secret';
-GRANT REPLICATION SLAVE ON *.* TO repl@'%';
+GRANT ${grants:-REPLICATION SLAVE} ON *.* TO repl@'%';
 GRANT RELOAD, PROCESS, SUPER, READ_ONLY ADMIN, BINLOG MONITOR, SLAVE MONITOR, REPLICATION SLAVE ADMIN ON *.* TO repl@localhost;
 END
 TMPDIR=$PWD/tmp mariadb-install-db --no-defaults --datadir="$PWD/data" --skip-test-db \

@@ -5,6 +5,7 @@
 
 mod client;
 pub(crate) mod mariadb_copy;
+pub(crate) mod mariadb_sync;
 mod ours;
 mod pacemaker;
 mod script;
@@ -210,20 +211,25 @@ impl Pair {
         format!("ask() {{ {} \"$@\"; }}; {text}", self.database.client)
     }
 
-    /// Gives both nodes their files. The shell agents need the nodes' names, and a directory of
-    /// their own on each.
     fn install(&self) {
+        let Database { home, install, .. } = self.database;
+        for (node, id) in TWO.iter().zip(1..) {
+            self.mount_files(node);
+            self.shell(node, &format!("cd {home}; id={id}; {install}"));
+        }
+    }
+
+    /// The shell agents need the nodes' names, and a directory of their own on each.
+    fn mount_files(&self, node: &str) {
         let hosts: String =
             TWO.iter().map(|it| format!("{} {it}\n", self.lab.address(it, 0))).collect();
-        for (node, id) in TWO.iter().zip(1..) {
-            let (disk, home) = (self.lab.node(node).disk.display(), self.database.home);
-            let mount = format!(
-                "mkdir -p {disk}/database {home} /run/resource-agents; \
-                 mount --bind {disk}/database {home}; mount -t tmpfs none /run/resource-agents; \
-                 echo '{hosts}127.0.0.1 localhost' >{disk}/hosts; mount --bind {disk}/hosts /etc/hosts"
-            );
-            self.shell(node, &format!("{mount}; cd {home}; id={id}; {}", self.database.install));
-        }
+        let (disk, home) = (self.lab.node(node).disk.display(), self.database.home);
+        let mount = format!(
+            "mkdir -p {disk}/database {home} /run/resource-agents; \
+             mount --bind {disk}/database {home}; mount -t tmpfs none /run/resource-agents; \
+             echo '{hosts}127.0.0.1 localhost' >{disk}/hosts; mount --bind {disk}/hosts /etc/hosts"
+        );
+        self.shell(node, &mount);
     }
 
     /// Starts the node's server without a cluster manager. It is a primary or follows the other.

@@ -11,12 +11,7 @@ pub(super) const MANAGER: Manager = Manager {
     program: || None,
     fails_over: true,
     locate: moving_address,
-    found: |pair| {
-        pair.install();
-        // The agent copies the primary's data.
-        pair.shell("beta", &format!("rm -rf {}/data/*", pair.database.home));
-        found(pair, "", pair.database.built_in_parameters);
-    },
+    found: |pair| found_built_in(pair, "off"),
     wait_ready: |pair, replica| {
         pair.lab.wait("the replica can take over", LIMIT, |lab| {
             std::thread::sleep(PAUSE);
@@ -37,16 +32,23 @@ pub(super) const RELEASE: Manager = Manager {
     program: setup::released,
     found: |pair| {
         pair.install();
-        found(pair, "ocf:heartbeat:", pair.database.ocf_parameters);
+        found(pair, "ocf:heartbeat:", "off", pair.database.ocf_parameters);
     },
     ..MANAGER
 };
 
-fn found(pair: &mut Pair, prefix: &str, parameters: &[(&str, &str)]) {
+pub(super) fn found_built_in(pair: &mut Pair, sync: &str) {
+    pair.install();
+    // The agent copies the primary's data.
+    pair.shell("beta", &format!("rm -rf {}/data/*", pair.database.home));
+    found(pair, "", sync, pair.database.built_in_parameters);
+}
+
+fn found(pair: &mut Pair, prefix: &str, sync: &str, parameters: &[(&str, &str)]) {
     let parameters: String = parameters.iter().map(|(key, it)| format!(", {key}: {it}")).collect();
     let configuration = format!(
         "cluster: bench\n{}{}fencing_delay: 300ms\n{}services:\n\
-         \x20 db: {{agent: {prefix}{}, sync: off, interval: 1s{parameters}}}\ngroups:\n\
+         \x20 db: {{agent: {prefix}{}, sync: {sync}, interval: 1s{parameters}}}\ngroups:\n\
          \x20 writers: {{follow: db primary, reset_connections: always, resources: [vip: {ADDRESS}/24]}}\n",
         pair.lab.nodes_yaml(),
         SLOW.yaml(),
