@@ -3,8 +3,10 @@
 use super::{AT, LIMIT, Pair, shell};
 use crate::support::{Agent, TWO};
 use crm_core::model::SyncMode;
+use crm_tests::namespaces::Options;
 use std::process::Stdio;
 
+const SYNCHRONOUS: Agent = Agent::BuiltIn(SyncMode::On);
 const CLIENT: &str = "mariadb --no-defaults --default-character-set=utf8mb4 -N \
     -S /run/lock/mysqld/socket";
 /// Changes a table of each engine, and some definitions.
@@ -100,9 +102,36 @@ fn i8_a_copy_under_writes_and_ddl_equals_an_awkward_database() {
 }
 
 #[test]
+#[ignore = "takes a minute: tests/run imports"]
+fn i4_a_copy_follows_the_options_for_page_size_encryption_and_directories() {
+    let settings = format!(
+        "innodb_page_size=8k\ninnodb_data_file_path=one:12M;two:12M:autoextend\n\
+         innodb_data_home_dir={AT}/system\ninnodb_log_group_home_dir={AT}/redo\n\
+         innodb_undo_directory={AT}/undo\ninnodb_undo_tablespaces=2\naria_log_dir_path={AT}/redo\n\
+         plugin_load_add=file_key_management\nfile_key_management_filename={AT}/keys\n\
+         innodb_encrypt_tables=ON\ninnodb_encrypt_log=ON\n"
+    );
+    let prepare = format!(
+        "cd {AT}; install -d -o mysql system redo undo; echo '1;{}' >keys; \
+         mount -t tmpfs -o uid=$(id -u mysql) none redo",
+        "7a".repeat(32)
+    );
+    let pair = Pair::installed_after(&prepare, Options::new(TWO, 1), SYNCHRONOUS, &settings);
+    pair.lab.node("alpha").crm(&["service", "init", "db"]);
+    pair.wait_standby("beta");
+
+    pair.lab.node("alpha").crm(&["service", "rejoin", "db", "beta", "--yes"]);
+    pair.wait_standby("beta");
+    let files = "ls .crm/old-*/two .crm/old-*/undo002 .crm/old-*/ib_logfile0; ! ls two; ! ls undo*";
+    shell(&pair.lab, "beta", &format!("cd {AT}/data; {files}"));
+    pair.fails_over("crash", "beta", || pair.crash("alpha"));
+    pair.wait_standby("alpha");
+}
+
+#[test]
 #[ignore = "takes minutes: tests/run imports"]
 fn the_standby_says_beforehand_why_a_copy_would_fail() {
-    let pair = Pair::serving(Agent::BuiltIn(SyncMode::On), "");
+    let pair = Pair::serving(SYNCHRONOUS, "");
     let (lab, tool) = (&pair.lab, "/usr/bin/mariadb-backup");
     let other_version = format!(
         "printf '#!/bin/sh\\necho 10.5.9-MariaDB' >{AT}/old; chmod +x {AT}/old; \
@@ -146,7 +175,7 @@ fn the_standby_says_beforehand_why_a_copy_would_fail() {
 #[test]
 #[ignore = "takes minutes: tests/run imports"]
 fn i4_a_slow_copy_outlasts_its_timeout_and_holds_no_lock_while_it_waits() {
-    let pair = Pair::serving(Agent::BuiltIn(SyncMode::On), "");
+    let pair = Pair::serving(SYNCHRONOUS, "");
     let (lab, alpha) = (&pair.lab, pair.lab.node("alpha"));
     let table = "CREATE TABLE large ENGINE=MyISAM SELECT RANDOM_BYTES(1000) FROM seq_1_to_70000";
     pair.run_sql("alpha", table);
@@ -167,6 +196,10 @@ fn i4_a_slow_copy_outlasts_its_timeout_and_holds_no_lock_while_it_waits() {
     shell(lab, "alpha", "pkill -f 'mysql send-cop[y]'");
     lab.wait("nothing is left", LIMIT, |_| pair.side_directory().is_empty());
     lab.wait("the table is being copied again", LIMIT, has_file);
+    alpha.crm(&["standby", "beta", "--yes", "--no-wait"]);
+    lab.wait("a cancelled copy leaves nothing", LIMIT, |_| pair.side_directory().is_empty());
+    alpha.crm(&["online", "beta", "--no-wait"]);
+    lab.wait("the table is being copied once more", LIMIT, has_file);
 
     lab.wait("the locks are released", LIMIT, |_| {
         pair.ask_node("alpha", "CREATE OR REPLACE TABLE other (n INT) ENGINE=MyISAM").is_some()

@@ -3,6 +3,7 @@
 mod built_in;
 mod certificate;
 mod copies;
+mod copy_port;
 mod ocf_name;
 mod procedures;
 
@@ -41,6 +42,11 @@ struct Pair {
 impl Pair {
     /// No server runs. Only under the OCF name does beta have a copy of alpha's new database.
     fn installed(options: Options, agent: Agent, more_settings: &str) -> Pair {
+        Pair::installed_after(":", options, agent, more_settings)
+    }
+
+    /// Runs a script on each node before the database is created.
+    fn installed_after(script: &str, options: Options, agent: Agent, more_settings: &str) -> Pair {
         let mut lab = Laboratory::new(options);
         let accounts =
             [ACCOUNTS, if agent == Agent::OcfName { OCF_ACCOUNT } else { REPLICA_GRANT }];
@@ -57,11 +63,13 @@ impl Pair {
             std::fs::write(at.join("my.cnf"), settings).expect("written");
             std::fs::write(at.join("password"), "secret\n").expect("written");
             mount_disk(&lab, node);
+            shell(&lab, node, script);
         }
 
         let install = format!(
-            "TMPDIR={AT}/tmp mariadb-install-db --no-defaults --datadir={AT}/data --skip-test-db \
-             {small} --extra-file={}/accounts.sql; chown -R mysql: {AT}/data",
+            "cd {AT}; grep -E '^(\\[|innodb|aria|plugin|file_key)' my.cnf >engines.cnf; \
+             TMPDIR={AT}/tmp mariadb-install-db --defaults-file={AT}/engines.cnf \
+             --datadir={AT}/data --skip-test-db --extra-file={}/accounts.sql; chown -R mysql: */",
             lab.directory.display()
         );
         shell(&lab, "alpha", &install);
@@ -83,7 +91,7 @@ impl Pair {
         lab.found(&patient(&format!(
             "cluster: lab\n{}{HEARTBEAT}{}services:\n\
              \x20 db: {{{parameters}, config: {AT}/my.cnf, datadir: {AT}/data, \
-             socket: /run/lock/mysqld/socket}}\n\
+             nodes: [alpha, beta], socket: /run/lock/mysqld/socket}}\n\
              groups:\n  writers: {{follow: db primary, resources: [vip: {WEB}/24]}}\n\
              \x20 weight: {{priority: 100, resources: [vip: 10.77.0.199/24]}}\n",
             lab.nodes_yaml(),

@@ -32,6 +32,7 @@ pub(super) struct Primary<'a> {
     server_id: Option<u64>,
     /// Its log also has what it replicated.
     logs_all: bool,
+    offers_tls: bool,
 }
 
 impl<'a> Primary<'a> {
@@ -39,7 +40,8 @@ impl<'a> Primary<'a> {
         let context = &server.call.context;
         let remote = server.remote(context.roles.link_of(node)?);
         let query = "SELECT @@server_id AS id, @@read_only AS read_only, \
-            @@log_slave_updates AS logs_all, @@gtid_binlog_pos AS gtids";
+            @@log_slave_updates AS logs_all, @@gtid_binlog_pos AS gtids, \
+            @@have_ssl = 'YES' AS offers_tls";
         let fields = remote.query(query, context.deadline.at_most(ANSWER_TIME))?;
 
         let published = context
@@ -53,7 +55,8 @@ impl<'a> Primary<'a> {
         let gtids =
             promotion.gtids().unwrap_or_default().merged(&Gtids::parse(fields.text("gtids")));
         let (server_id, logs_all) = (fields.number("id"), fields.is_on("logs_all"));
-        Ok(Primary { node, remote, promotion, gtids, server_id, logs_all })
+        let offers_tls = fields.is_on("offers_tls");
+        Ok(Primary { node, remote, promotion, gtids, server_id, logs_all, offers_tls })
     }
 }
 
@@ -237,7 +240,8 @@ fn start_replication(
     for (option, file) in &server.tls {
         options.push(format!("SSL_{option} = {}", quoted(&file.to_string_lossy())));
     }
-    options.extend((!server.tls.is_empty()).then(|| "SSL = 1".to_owned()));
+    // The primary, or the replica's account there, may demand it.
+    options.extend((primary.offers_tls || !server.tls.is_empty()).then(|| "SSL = 1".to_owned()));
     if !remote.verifies_certificate() && state.source().is_none() {
         options.push("SSL_VERIFY_SERVER_CERT = 0".to_owned());
     }

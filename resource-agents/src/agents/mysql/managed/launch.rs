@@ -91,10 +91,22 @@ pub(super) fn validate(server: &Server<'_>) -> Outcome {
     backup::check_programs(instance)?;
     let options = ServerOptions::read(server);
     let address = instance.bind_address.as_deref().or(options.value("bind_address"));
-    // Only `crm service init` is refused for a filter. A service that is set up keeps running.
-    let filter = filters::in_options(&options).filter(|_| server.call.action == Action::Status);
+    // Only `crm service init` is refused for these. A service that is set up keeps running.
+    let obstacle = filters::in_options(&options).map(filters::fault);
+    let obstacle = obstacle.or_else(|| named_connection(server));
     let fault = unreachable_log(options.is_on("log_bin"), address.unwrap_or_default());
-    fault.or(filter.map(filters::fault)).map_or(Ok(()), |why| Err(Failure::configured(why)))
+    let fault = fault.or(obstacle.filter(|_| server.call.action == Action::Status));
+    fault.map_or(Ok(()), |why| Err(Failure::configured(why)))
+}
+
+/// The agent manages only the connection without a name.
+fn named_connection(server: &Server<'_>) -> Option<String> {
+    let names = server.side().ok()?.load("multi-master.info")?;
+    let name = names.lines().find(|it| !it.is_empty())?;
+    Some(format!(
+        "it replicates through a named connection, so run `STOP SLAVE '{name}'` and \
+         `RESET SLAVE '{name}' ALL` there"
+    ))
 }
 
 /// Why `crm service init` cannot take this server over. It may be older than its option files.
@@ -107,12 +119,25 @@ pub(super) fn running_fault(
         return Some("the running server has `skip_networking`; restart it without".to_owned());
     }
     let restart = |why| format!("{why}, and restart the running server");
-    unreachable_log(state.log().is_some(), state.0.text("bind_address")).map(restart).or_else(
-        || {
-            let filter = Logged::ask(server, state, deadline).filter();
-            filter.or(filters::of_replica(state)).map(filters::fault)
-        },
-    )
+    let filter = || {
+        let filter = Logged::ask(server, state, deadline).filter();
+        filter.or(filters::of_replica(state)).map(filters::fault)
+    };
+    let fault = unreachable_log(state.log().is_some(), state.0.text("bind_address")).map(restart);
+    fault.or_else(filter).or_else(|| outside_source(server, state, deadline))
+}
+
+/// The agent would end that replication. A node may be known by another name than its link.
+fn outside_source(server: &Server<'_>, state: &ServerState, deadline: Deadline) -> Option<String> {
+    let source = state.source().filter(|_| state.runs("IO"))?;
+    let is_source = |(node, link): (&str, &str)| {
+        let id = || server.remote(link).query("SELECT @@server_id AS id", deadline).ok();
+        [node, link].contains(&source)
+            || id().is_some_and(|it| it.text("id") == state.0.text("Master_Server_Id"))
+    };
+    (!server.call.context.roles.links().any(is_source)).then(|| {
+        format!("it replicates from {source}, outside the service, so run `STOP SLAVE` first")
+    })
 }
 
 fn unreachable_log(has_log: bool, addresses: &str) -> Option<String> {

@@ -7,6 +7,7 @@ mod binlog;
 mod copy_backoff;
 mod crash_recovery;
 mod divergence;
+mod engine_files;
 mod events;
 mod filters;
 mod follow;
@@ -140,6 +141,8 @@ impl Database for Server<'_> {
 
     fn report_files(&self) -> Files {
         let Ok(side) = self.side() else { return Files::Usable };
+        // No stop follows a start that was cancelled.
+        new_copy::remove_interrupted(&side);
         self.call.channel.attribute("renewed", side.renewed().as_deref().unwrap_or("never"));
         self.call.channel.attribute("lost", lost_writes::count(&side));
         if restored_data::is_present(self, &side) && matches!(self.process(), Ok(None)) {

@@ -5,13 +5,15 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read};
 use std::path::Path;
 
 use super::backup::memory_tables;
 use super::backup::receive::Source;
+use super::engine_files::EngineFiles;
 use super::follow::{self, Primary};
 use super::gtids::Gtids;
+use super::server_options::ServerOptions;
 use super::side_directory::{self, SideDirectory};
 use super::{Server, copy_backoff, lost_writes};
 use crate::agents::filesystem::check_on_mount;
@@ -24,12 +26,16 @@ const NEW: &str = "new";
 const COMPLETE: &str = "complete";
 /// The new files are being moved into the data directory.
 const PLACING: &str = "placing";
+/// An interrupted copy while it is deleted, so that nothing can complete a part of it.
+const DISCARDED: &str = "discarded";
 /// The old files, until it is decided what becomes of them.
 const OLD: &str = "old";
 /// In a copy on which no server has run yet: the GTIDs at which it ends.
 const POSITION: &str = "crm-copied-at";
 /// The same note of a copy that 0.6.0 has taken, which already holds its position.
 const OLD_LOGS: &str = "old-logs";
+/// A file that goes to another filesystem shows progress after so many bytes.
+const STEP_BYTES: u64 = 64 << 20;
 
 /// What becomes of the old data.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,7 +54,7 @@ pub(super) fn take_if_due(server: &Server<'_>, primary: &str) -> Outcome {
     let (context, instance, side) = (&server.call.context, &server.instance, server.side()?);
     instance.mount.iter().try_for_each(|mount| check_on_mount(mount, &instance.datadir))?;
     if is_half_placed(&side) {
-        place(&side, OldData::Keep)?;
+        place(server, &side, OldData::Keep)?;
     }
 
     let request = context.roles.renew.as_ref().filter(|it| side.renewed().as_ref() != Some(it));
@@ -114,7 +120,7 @@ pub(super) fn take(
     let memory_rows = copy_backoff::count(server, copy).inspect_err(|_| {
         let _ = side.work("remove the copy", || remove(&new));
     })?;
-    place(&side, old_data)?;
+    place(server, &side, old_data)?;
 
     let call = &call.advanced("starts the server on its new copy");
     let server = &Server { call, ..server.clone() };
@@ -123,7 +129,20 @@ pub(super) fn take(
     follow::follow_with_new_copy(server, primary.node)
 }
 
-fn place(side: &SideDirectory, old_data: OldData) -> Outcome {
+/// The next status check repeats what fails.
+pub(super) fn remove_interrupted(side: &SideDirectory) {
+    let _ = side.work("remove an unfinished copy", || {
+        if side.join(NEW).exists() {
+            let _ = fs::remove_file(side.join(OLD_LOGS));
+            remove(&side.join(DISCARDED))?;
+            fs::rename(side.join(NEW), side.join(DISCARDED))?;
+        }
+        remove(&side.join(DISCARDED))
+    });
+}
+
+fn place(server: &Server<'_>, side: &SideDirectory, old_data: OldData) -> Outcome {
+    let outside = EngineFiles::new(&side.datadir, &ServerOptions::read(server));
     let [complete, placing, old] = [COMPLETE, PLACING, OLD].map(|name| side.join(name));
     side.work("replace the data", || {
         let flush = || File::open(&side.datadir).and_then(|it| Ok(nix::unistd::syncfs(it)?));
@@ -134,14 +153,23 @@ fn place(side: &SideDirectory, old_data: OldData) -> Outcome {
                     fs::rename(side.datadir.join(&name), old.join(&name))?;
                 }
             }
+            for file in outside.list() {
+                move_file(server, &file, &old.join(file.file_name().unwrap_or_default()))?;
+            }
             flush()?;
             fs::rename(&complete, &placing)?;
         }
 
         for name in names(&placing)? {
-            fs::rename(placing.join(&name), side.datadir.join(&name))?;
+            let file = placing.join(&name);
+            match outside.place_of(&name).filter(|_| file.is_file()) {
+                Some(place) => move_file(server, &file, &place)?,
+                None => fs::rename(file, side.datadir.join(&name))?,
+            }
         }
-        if old_data == OldData::Keep && datadir::holds_a_database(&old) {
+        let has_data = datadir::holds_a_database(&old)
+            || names(&old).is_ok_and(|all| all.iter().any(|it| outside.place_of(it).is_some()));
+        if old_data == OldData::Keep && has_data {
             fs::rename(&old, side.join(&format!("{OLD}-{}", unix_time().as_secs())))?;
         }
         flush()?;
@@ -149,7 +177,26 @@ fn place(side: &SideDirectory, old_data: OldData) -> Outcome {
     })
 }
 
-/// For a running server: gives a new copy its position, and removes one that was interrupted.
+/// After a crash, the file is whole in at least one of the two places, and the move is repeated.
+fn move_file(server: &Server<'_>, from: &Path, to: &Path) -> io::Result<()> {
+    let flush_directory = |file: &Path| File::open(file.with_file_name("."))?.sync_all();
+    match fs::rename(from, to) {
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+            let (source, mut target) = (File::open(from)?, File::create(to)?);
+            target.set_permissions(source.metadata()?.permissions())?;
+            while io::copy(&mut (&source).take(STEP_BYTES), &mut target)? > 0 {
+                target.sync_data()?;
+                server.call.channel.advance(format!("moves {}", from.display()));
+            }
+            flush_directory(to)?;
+            fs::remove_file(from)?;
+        }
+        renamed => renamed.and_then(|()| flush_directory(to))?,
+    }
+    flush_directory(from)
+}
+
+/// For a running server: gives a new copy its position.
 pub(super) fn finish(server: &Server<'_>, side: &SideDirectory) -> Outcome {
     let (note, old_note) = (side.datadir.join(POSITION), side.join(OLD_LOGS));
     // Binary logs and relay logs of the old data may lie outside the data directory.
@@ -168,7 +215,6 @@ pub(super) fn finish(server: &Server<'_>, side: &SideDirectory) -> Outcome {
             File::open(note.parent().unwrap_or(&side.datadir))?.sync_all()
         })?;
     }
-    let _ = side.work("remove an unfinished copy", || remove(&side.join(NEW)));
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use super::history::{History, Promotion};
 use super::launch::{DETACHED, RUNS_EVENTS};
 use super::log_reset::LogMark;
 use super::server_state::ServerState;
+use super::stop::END_SESSIONS;
 use super::{Server, divergence, events, lost_writes, semi_sync, write_guard};
 use crate::contract::deadline::Pause;
 use crate::contract::{Failure, Outcome};
@@ -17,6 +18,8 @@ const PUBLISHED: Marker = Marker("published");
 /// How long a replica that has read its whole relay log may apply nothing before we conclude that
 /// the log ends with an incomplete transaction.
 const IDLE_APPLIER: Duration = Duration::from_secs(3);
+/// How long a promotion waits for an applier that a reader's lock may hold up, such as a dump's.
+const STALLED_APPLIER: Duration = Duration::from_secs(2);
 const SLOW_PROMOTION: Duration = Duration::from_secs(1);
 
 pub(super) fn promote(server: &Server<'_>) -> Outcome {
@@ -99,7 +102,17 @@ pub(super) fn apply_relay_log(
 
     let (mut pause, began) = (Pause::new(), Instant::now());
     let (mut last, mut is_reported) = ((None, Instant::now()), false);
+    let mut advanced = (state.applied(), began);
     while state.has_backlog() {
+        if advanced.0 != state.applied() {
+            advanced = (state.applied(), Instant::now());
+        } else if advanced.1.elapsed() >= STALLED_APPLIER && call.context.is_primary() {
+            call.channel
+                .progress("the replica closes its clients' sessions to apply its relay log");
+            server.query(END_SESSIONS, deadline)?;
+            advanced.1 = Instant::now();
+        }
+
         // Without GTIDs, the position also counts the part of a transaction that was cut off.
         let is_idle = !state.uses_gtids() && is_applier_idle(&state);
         if !is_idle || last.0 != state.applied() {

@@ -19,7 +19,7 @@ const QUERY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 's
     'innodb_flush_log_at_trx_commit', 'expire_logs_days', 'log_slave_updates', 'event_scheduler', \
     'gtid_strict_mode', 'bind_address', 'skip_networking', 'slave_skip_errors', 'slave_exec_mode', \
     'slave_type_conversions', 'slave_run_triggers_for_rbr', 'encrypt_binlog', \
-    'log_bin_compress') OR Variable_name LIKE 'replicate%'; \
+    'log_bin_compress', 'relay_log_index') OR Variable_name LIKE 'replicate%'; \
     SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Binlog_snapshot|Rpl_semi_sync_master)'; \
     SELECT COUNT(*) AS blocked FROM information_schema.PROCESSLIST \
     WHERE TIME > 5 AND STATE RLIKE 'free space|(backup|commit|global read) lock'; \

@@ -190,10 +190,14 @@ fn write_fault(server: &Server<'_>, state: &ServerState) -> Option<String> {
     if state.0.is_on("innodb_read_only") {
         return Some("it cannot write, because `innodb_read_only` is set".to_owned());
     }
-    let datadir = &server.instance.datadir;
-    let disk = nix::sys::statvfs::statvfs(datadir).ok()?;
-    (disk.blocks() > 0 && disk.blocks_available() == 0)
-        .then(|| format!("it cannot write, because the disk of {} is full", datadir.display()))
+    let is_full = |directory: &&Path| {
+        let disk = nix::sys::statvfs::statvfs(*directory);
+        disk.is_ok_and(|it| it.blocks() > 0 && it.blocks_available() == 0)
+    };
+    let logs = ["log_bin_index", "relay_log_index"].map(|it| Path::new(state.0.text(it)).parent());
+    let full =
+        [&*server.instance.datadir].into_iter().chain(logs.into_iter().flatten()).find(is_full)?;
+    Some(format!("it cannot write, because the disk of {} is full", full.display()))
 }
 
 /// A position in another server's log says nothing about the primary's writes.

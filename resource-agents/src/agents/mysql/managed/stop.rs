@@ -25,7 +25,7 @@ const WAITING: &str = "SELECT \
     SUM(COMMAND LIKE 'Binlog Dump%' AND STATE NOT LIKE '%has sent all binlog%') AS sending, \
     SUM(STATE LIKE '%semi-sync ACK%' AND TIME_MS > 500) AS stuck \
     FROM information_schema.PROCESSLIST";
-const END_SESSIONS: &str = "DELIMITER $$\nBEGIN NOT ATOMIC \
+pub(super) const END_SESSIONS: &str = "DELIMITER $$\nBEGIN NOT ATOMIC \
     DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; \
     FOR found IN (SELECT id FROM information_schema.PROCESSLIST WHERE id <> CONNECTION_ID() \
     AND command IN ('Query', 'Execute', 'Sleep')) DO KILL found.id; END FOR; END$$\nDELIMITER ;\n";

@@ -1,8 +1,10 @@
 //! The options that the agent sets, refuses or compares, and what else keeps two copies equal.
 
+use crate::certificates::issue_certificate;
 use crate::mariadb::{AT, LIMIT, Pair, shell};
 use crate::support::{Agent, TWO};
 use crm_core::model::SyncMode;
+use crm_test_support::TempDir;
 use crm_tests::namespaces::Options;
 
 const SYNCHRONOUS: Agent = Agent::BuiltIn(SyncMode::On);
@@ -29,16 +31,18 @@ impl Pair {
     }
 }
 
+fn start_by_hand(option: &str) -> String {
+    format!(
+        "install -d -o mysql /run/lock/mysqld; setsid -f mariadbd --defaults-file={AT}/my.cnf \
+         --user=mysql --datadir={AT}/data --socket=/run/lock/mysqld/socket {option} >/dev/null 2>&1"
+    )
+}
+
 #[test]
 fn the_set_up_names_a_filter_and_a_running_server_that_is_older_than_its_options() {
     let pair = Pair::installed(Options::new(TWO, 1), SYNCHRONOUS, "");
     shell(&pair.lab, "beta", &format!("echo replicate_ignore_db=blog >>{AT}/my.cnf"));
-    let start = format!(
-        "install -d -o mysql /run/lock/mysqld; setsid -f mariadbd --defaults-file={AT}/my.cnf \
-         --user=mysql --datadir={AT}/data --socket=/run/lock/mysqld/socket --skip-log-bin \
-         >/dev/null 2>&1"
-    );
-    shell(&pair.lab, "alpha", &start);
+    shell(&pair.lab, "alpha", &start_by_hand("--skip-log-bin"));
     pair.lab.wait("the faults are reported", LIMIT, |_| {
         TWO.iter().all(|it| pair.copy(it).unfit.is_some())
     });
@@ -215,4 +219,57 @@ fn with_sslrootcert_a_replica_connects_only_with_verified_tls() {
     pair.ask_node("alpha", "ALTER USER repl@'%' REQUIRE SSL").expect("required");
     alpha.crm(&["restart", "db"]);
     pair.wait_standby("beta");
+}
+
+#[test]
+#[ignore = "takes a minute: tests/run imports"]
+fn i4_required_tls_a_full_log_disk_and_a_readers_lock_leave_no_silent_outage() {
+    let directory = TempDir::new();
+    issue_certificate(&directory, "900 days");
+    let at = directory.path().display();
+    let settings =
+        format!("ssl_cert={at}/server.pem\nssl_key={at}/key.pem\nrelay_log={AT}/relay/relay\n");
+    let relay_disk = format!("mkdir {AT}/relay; mount -t tmpfs -o size=8m none {AT}/relay");
+    let pair = Pair::installed_after(&relay_disk, Options::new(TWO, 1), SYNCHRONOUS, &settings);
+    let (lab, names) = (&pair.lab, format!("{AT}/data/multi-master.info"));
+
+    shell(lab, "alpha", &format!("echo old >{names}"));
+    lab.wait("the named connection is refused", LIMIT, |_| {
+        pair.copy("alpha").unfit.is_some_and(|it| it.contains("STOP SLAVE 'old'"))
+    });
+    shell(lab, "alpha", &format!("rm {names}; {}", start_by_hand("")));
+    // Nothing listens at either address, and only the first is not a node's.
+    for (host, is_refused) in [("127.0.0.1", true), (&lab.address("beta", 0), false)] {
+        let follow = format!(
+            "STOP SLAVE; CHANGE MASTER TO MASTER_HOST = '{host}', MASTER_PORT = 3307, \
+             MASTER_USER = 'repl'; START SLAVE"
+        );
+        lab.wait("the server answers", LIMIT, |_| pair.ask_node("alpha", &follow).is_some());
+        lab.wait("only a source outside is refused", LIMIT, |_| {
+            pair.copy("alpha").unfit.is_some_and(|it| it.contains("outside")) == is_refused
+        });
+    }
+    pair.ask_node("alpha", "STOP SLAVE; RESET SLAVE ALL").expect("reset");
+    lab.wait("the refusal ends", LIMIT, |_| pair.copy("alpha").unfit.is_none());
+    lab.node("alpha").crm(&["service", "init", "db"]);
+    pair.wait_standby("beta");
+
+    pair.ask_node("alpha", "ALTER USER repl@'%' REQUIRE SSL").expect("changed");
+    lab.node("alpha").crm(&["service", "rejoin", "db", "beta", "--yes"]);
+    pair.wait_standby("beta");
+
+    shell(lab, "beta", &format!("! cat /dev/zero >{AT}/relay/junk"));
+    pair.wait_reported("relay is full");
+    shell(lab, "beta", &format!("rm {AT}/relay/junk"));
+    pair.wait_standby("beta");
+
+    let dump = "setsid -f mariadb --no-defaults -S /run/lock/mysqld/socket shop \
+        -e 'LOCK TABLES orders READ; DO SLEEP(600)' >/dev/null 2>&1";
+    shell(lab, "beta", dump);
+    lab.wait("the lock holds the applier up", LIMIT, |_| {
+        let waiting = "SELECT id FROM information_schema.processlist \
+            WHERE command = 'Slave_SQL' AND state LIKE '%lock'";
+        pair.order().is_some() && pair.ask_node("beta", waiting).is_some_and(|it| !it.is_empty())
+    });
+    pair.fails_over("crash", "beta", || pair.crash("alpha"));
 }

@@ -10,6 +10,7 @@ use nix::fcntl::{FcntlArg, fcntl};
 
 use super::{BACKUP, EXTRACT, Facts, Tool, check_programs, disk_space, program, series_of};
 use crate::agents::mysql::managed::Server;
+use crate::agents::mysql::managed::engine_files::EngineFiles;
 use crate::agents::mysql::managed::gtids::Gtids;
 use crate::agents::mysql::managed::server_options::ServerOptions;
 use crate::agents::mysql::managed::side_directory::SideDirectory;
@@ -20,13 +21,6 @@ use crate::shared::child::{self, ExitWatch};
 
 const VERSION_TIME: Duration = Duration::from_secs(20);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-/// With these options, the server would use the files of the old data.
-const DIRECTORY_OPTIONS: [&str; 4] = [
-    "innodb_data_home_dir",
-    "innodb_log_group_home_dir",
-    "innodb_undo_directory",
-    "aria_log_dir_path",
-];
 /// The beginnings of the names of the backup's own files.
 const BACKUP_FILES: [&str; 3] = ["xtrabackup_", "mariadb_backup_", "backup-my.cnf"];
 
@@ -67,12 +61,10 @@ impl<'a> Source<'a> {
         let (instance, options) = (&server.instance, ServerOptions::read(server));
         let refused = |why: String| Err(OpenError::Failed(why));
         check_programs(instance)?;
-        let is_elsewhere = |name: &&&str| {
-            let same = |it| fs::canonicalize(instance.datadir.join(it)).ok();
-            options.value(name).is_some_and(|directory| same(directory) != same(""))
-        };
-        if let Some(name) = DIRECTORY_OPTIONS.iter().find(is_elsewhere) {
-            return refused(format!("`{name}` is set, so move those files to the data directory"));
+        let outside = EngineFiles::new(&instance.datadir, &options);
+        if let Some(missing) = outside.directories().find(|it| !it.is_dir()) {
+            let (missing, user) = (missing.display(), &instance.user);
+            return refused(format!("its options name {missing}, so create that for {user}"));
         }
 
         let mut input = copy_channel::open(&server.call.context, node)?;
@@ -154,7 +146,9 @@ impl<'a> Source<'a> {
 
     fn prepare(&self, side: &SideDirectory, directory: &Path) -> Outcome {
         let mut command = Command::new(program(&self.server.instance, BACKUP)?);
-        command.args(["--no-defaults", "--prepare", "--target-dir=."]).current_dir(directory);
+        // The backup's own file has the primary's page size, system tablespace and encryption.
+        command.args(["--defaults-file=backup-my.cnf", "--prepare", "--target-dir=."]);
+        command.arg("--innodb-undo-directory=.").current_dir(directory);
         command.args(self.memory.iter().map(|size| format!("--use-memory={size}")));
         let mut prepare = Tool::spawn(side, BACKUP[0], command.stdin(Stdio::null()))?;
 
