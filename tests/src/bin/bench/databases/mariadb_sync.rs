@@ -38,6 +38,7 @@ pub(crate) fn measure_rejoin(rounds: usize, table: &mut Table) {
     let disks = Vec::from_iter(TWO.iter().map(|it| Disk::ext4(&pair.lab.node(it).disk, 512)));
     TWO.iter().zip(&disks).for_each(|(node, disk)| mount(&pair, node, disk));
     (MANAGER.found)(&mut pair);
+    TWO.iter().for_each(|node| drop(pair.shell(node, &format!("sync -f {}", MARIADB.home))));
     let primary = pair.wait_replicated();
     pair.shell(primary, "ask 'CREATE TABLE shop.sales (id SERIAL)'");
 

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use nix::fcntl::{FcntlArg, fcntl};
@@ -20,6 +21,7 @@ use crate::copy_channel::{self, Frame, MAX_DATA_BYTES, OpenError, Receiver};
 use crate::shared::child::{self, ExitWatch};
 
 const VERSION_TIME: Duration = Duration::from_secs(20);
+const FLUSH_INTERVAL: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// The beginnings of the names of the backup's own files.
 const BACKUP_FILES: [&str; 3] = ["xtrabackup_", "mariadb_backup_", "backup-my.cnf"];
@@ -99,7 +101,8 @@ impl<'a> Source<'a> {
         side: &SideDirectory,
         directory: &Path,
     ) -> Result<Copied, Failure> {
-        let copied = self.unpack(side, directory)?;
+        let disk = side.work("open the copy", || File::open(directory))?;
+        let copied = while_flushing(&disk, || self.unpack(side, directory))?;
         self.prepare(side, directory)?;
         side.work("finish the copy", || remove_needless_files(directory))?;
         Ok(copied)
@@ -163,6 +166,19 @@ impl<'a> Source<'a> {
         }
         prepare.finish()
     }
+}
+
+/// A single flush of the whole copy would hold up all other writers of that disk for seconds.
+fn while_flushing<T>(disk: &File, work: impl FnOnce() -> T) -> T {
+    std::thread::scope(|scope| {
+        let (_is_working, end) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            while end.recv_timeout(FLUSH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                let _ = nix::unistd::syncfs(disk);
+            }
+        });
+        work()
+    })
 }
 
 fn next_frame(input: &mut Receiver, node: &str) -> Result<Frame, Failure> {

@@ -139,6 +139,8 @@ fn command(server: &Server<'_>, side: &SideDirectory, socket: &Path) -> Result<C
     instance.account.iter().for_each(|account| account.log_in(&mut command));
     command
         .args(["--backup", "--stream=xbstream", "--protocol=socket"])
+        // Commits wait for the last read of the redo log, by default for up to a second.
+        .arg("--log-copy-interval=100")
         // The relay offers no TLS.
         .arg("--disable-ssl-verify-server-cert")
         .arg(format!("--socket={}", socket.display()))
