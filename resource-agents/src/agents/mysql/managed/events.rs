@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use super::Server;
 use super::launch::RUNS_EVENTS;
 use super::server_options::ServerOptions;
+use super::{Server, write_guard};
 use crate::contract::deadline::Deadline;
 
 /// The commit may wait for a replica that is gone. The server then finishes it without its client.
@@ -75,7 +75,7 @@ pub(super) fn restore(server: &Server<'_>) {
         return;
     }
 
-    let listed = server.query(RESTORE, call.context.deadline);
+    let listed = server.query(&write_guard::lifted(server, RESTORE), call.context.deadline);
     let takes_over = call.context.roles.published.is_none()
         && listed.is_ok_and(|it| it.is_on("is_scheduled"))
         && !RUNS_EVENTS.exists(call);

@@ -172,8 +172,8 @@ fn attach(
         promote::apply_relay_log(server, state)?;
     }
     DETACHED.set(call, "")?;
-    write_guard::lift(server);
-    let state = ServerState::read_after(server, "STOP SLAVE", call.context.deadline)?;
+    let stop = write_guard::lifted(server, "STOP SLAVE");
+    let state = ServerState::read_after(server, &stop, call.context.deadline)?;
     let (checked, history) = (history.own, History::read(&state, &side));
     let how = if state.uses_gtids() { Configured::ByGtid } else { Configured::ByFile };
 

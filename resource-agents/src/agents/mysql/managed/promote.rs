@@ -42,17 +42,17 @@ pub(super) fn promote(server: &Server<'_>) -> Outcome {
             .map(|it| it.store(&side));
     }
 
-    if !state.is_writable() {
-        write_guard::lift(server);
-        events::restore(server);
-    }
-
     // No commit may come before the wait for the replica.
     let mut statements = Vec::from_iter(semi_sync::statement(server, &state));
     statements.push("SET GLOBAL read_only = OFF".to_owned());
     statements
         .extend(RUNS_EVENTS.exists(call).then(|| "SET GLOBAL event_scheduler = ON".to_owned()));
-    server.query(&statements.join("; "), deadline)?;
+    let mut statements = statements.join("; ");
+    if !state.is_writable() {
+        events::restore(server);
+        statements = write_guard::lifted(server, &statements);
+    }
+    server.query(&statements, deadline)?;
 
     divergence::forget(&side);
     ROLE.set(call, actions::PRIMARY)?;

@@ -36,10 +36,14 @@ pub(super) fn apply(server: &Server<'_>, state: &ServerState, deadline: Deadline
     let _ = server.query(&statements, deadline);
 }
 
-/// The agent needs the privilege to attach or promote the server. An account that may not run this
-/// could not apply the guard either.
-pub(super) fn lift(server: &Server<'_>) {
-    if !server.has_ocf_name {
-        let _ = server.query(RELOAD, server.call.context.deadline);
+/// Returns the privilege to the statements that follow, which attach or promote the server. An
+/// account that may not do this could not apply the guard either.
+pub(super) fn lifted(server: &Server<'_>, statements: &str) -> String {
+    if server.has_ocf_name {
+        return statements.to_owned();
     }
+    format!(
+        "DELIMITER $$\nBEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; \
+         {RELOAD}; END$$\nDELIMITER ;\nconnect\n{statements}"
+    )
 }
