@@ -43,7 +43,7 @@ pub(super) fn wait_whole(site: &mut Site) -> bool {
         } else if site.ask(replica, &select).is_none_or(|found| found.is_empty()) {
             obstacles.push("the replica lacks a new row".to_owned());
         } else {
-            had_lost |= site.ask(replica, &format!("rm -r {DATADIR}/.crm/lost")).is_some();
+            had_lost |= site.ask(replica, &format!("rm {DATADIR}/.crm/lost/*")).is_some();
         }
         if obstacles.is_empty() {
             obstacles = problems(&status(site, 1 - replica)?);
