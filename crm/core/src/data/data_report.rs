@@ -41,6 +41,9 @@ pub struct DataReport {
     pub differing: SortedSet<NodeId>,
     /// As the owner, this node would acknowledge writes without waiting for a stale mark (R33).
     pub writes_alone: bool,
+    /// The copy is whole, and counts as incomplete only because it has met no peer since it was
+    /// attached, as after a boot (R48).
+    pub is_only_unverified: bool,
 }
 
 /// Another node could take a frozen group over, and its disk has just completed a request. Only

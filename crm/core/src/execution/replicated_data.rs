@@ -24,6 +24,7 @@ pub(super) struct DataState {
     /// By host name.
     peers: SortedMap<String, PeerCopy>,
     incomplete: bool,
+    is_only_unverified: bool,
     /// The hosts that are configured to have a copy.
     hosts: Vec<String>,
     answers: Option<CheckRequest>,
@@ -94,7 +95,9 @@ impl ResourceState {
             self.data.peers.insert(host, copy);
         }
         if result.attributes.contains_key(PEERS) {
-            self.data.incomplete = result.attributes.contains_key("incomplete");
+            let incomplete = result.attributes.get("incomplete");
+            self.data.incomplete = incomplete.is_some();
+            self.data.is_only_unverified = incomplete.is_some_and(|it| it == "unverified");
         }
         self.data.answers = open.answers;
     }
@@ -210,6 +213,10 @@ impl GroupState {
                 report.settings.insert(id.clone(), data.settings.clone());
             }
         }
+
+        let incomplete = self.resources.iter().filter(|it| it.data.incomplete);
+        report.is_only_unverified =
+            incomplete.map(|it| it.data.is_only_unverified).min() == Some(true);
 
         // The worst state among the resources counts, and an unchecked resource could be the worst.
         // A frozen group reports no copy as current, because its stop would hang.

@@ -116,9 +116,13 @@ pub(super) fn report(
         format!("{host}={state}")
     });
     call.channel.attribute("peers", words.collect::<Vec<_>>().join(" "));
-    if resource.volumes.values().any(|it| !matches!(it.disk, Disk::UpToDate | Disk::Consistent)) {
+    if !is_whole(resource) {
         call.channel.attribute("incomplete", "yes");
     }
+}
+
+pub(super) fn is_whole(resource: &Resource) -> bool {
+    resource.volumes.values().all(|it| matches!(it.disk, Disk::UpToDate | Disk::Consistent))
 }
 
 /// For a start or a stop. `resource` is the state just after the promotion or before the demotion.

@@ -112,8 +112,8 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     }
     let is_in_grace = history.is_in_grace(copies.values().any(|it| *it == PeerCopy::JustLost));
     peers::report(call, &resource, &copies, is_in_grace);
-    if history.is_unverified() {
-        channel.attribute("incomplete", "yes");
+    if history.is_unverified() && peers::is_whole(&resource) {
+        channel.attribute("incomplete", "unverified");
     }
     let resync = history.resync(&resource).inspect(|resync| report_resync(call, resync));
     let mut all = running_conditions(call, &resource, config.as_ref(), history, requests_hang);

@@ -85,12 +85,13 @@ fn may_be_written(record: &Record, group: &GroupId) -> bool {
 }
 
 fn own_copy(scene: Scene<'_>, node: &NodeId, group: &GroupId) -> Option<OwnCopy> {
-    if scene.data_of(node, group)?.incomplete || scene.view.members.went_back(scene.view.env, node)
-    {
+    let data = scene.data_of(node, group)?;
+    let lacks_data = data.incomplete && !data.is_only_unverified;
+    if lacks_data || scene.view.members.went_back(scene.view.env, node) {
         return Some(OwnCopy::Incomplete);
     }
     let is_eligible = scene.last_report(node)?.eligible.get(group)?.eligible?;
-    Some(if is_eligible { OwnCopy::Eligible } else { OwnCopy::Unverified })
+    Some(if is_eligible && !data.incomplete { OwnCopy::Eligible } else { OwnCopy::Unverified })
 }
 
 /// Only if the group is to start on `node`, and no other copy is there to compare with.

@@ -52,6 +52,17 @@ fn r48_the_copy_that_returns_alone_from_a_common_shutdown_becomes_the_only_valid
     }
 }
 
+#[test]
+fn r48_a_copy_that_has_met_no_peer_since_the_boot_counts_unless_it_lacks_data() {
+    for (incomplete, counts) in [("unverified", true), ("yes", false)] {
+        let mut lab = serving("a", "b");
+        shut_down(&mut lab, &["a", "b"]);
+        lab.data_on_standbys = true;
+        set(&mut lab, "a", "incomplete", incomplete);
+        assert_eq!(boot_alone(&mut lab, "a", "b"), counts, "{:#?}", lab.log);
+    }
+}
+
 /// A coordinator that leaves too makes no further record.
 #[test]
 fn r48_the_record_that_ends_the_last_grant_names_the_complete_copy() {

@@ -255,8 +255,11 @@ impl World {
         let peer = &self.machines[self.drbd.resources[at].seats[1 - own]].id;
         let is_cut_off = awaited(&facts).is_some() && side.link == Link::StandAlone;
         let may_serve = is_eligible(&side, facts.freshest || is_cut_off);
-        let is_complete =
-            side.is_attached && side.disk != Disk::Inconsistent && !side.is_unverified;
+        let is_whole = side.is_attached && side.disk != Disk::Inconsistent;
+        let incomplete = match is_whole {
+            true => side.is_unverified.then_some("unverified"),
+            false => Some("yes"),
+        };
         let is_fit = is_check && !side.is_unverified && !side.is_unsafe;
         let generation = side.generation().filter(|_| is_fit);
         let progress = self.drbd.resources[at].volume.resync_progress();
@@ -269,7 +272,7 @@ impl World {
                 "eligible",
                 Some(if may_serve { "yes" } else { "no its copy may lack writes" }.into()),
             ),
-            ("incomplete", (!is_complete).then(|| "yes".to_owned())),
+            ("incomplete", incomplete.map(str::to_owned)),
             ("generation", generation.map(|text| format!("{}/{text}", child.key.1))),
         ];
         let known = attributes.into_iter().filter_map(|(name, it)| Some((name.to_owned(), it?)));
