@@ -169,15 +169,20 @@ impl<'a> Source<'a> {
 }
 
 /// A single flush of the whole copy would hold up all other writers of that disk for seconds.
-fn while_flushing<T>(disk: &File, work: impl FnOnce() -> T) -> T {
+/// The kernel reports a failed write only once, so an error here must fail the copy.
+fn while_flushing<T>(disk: &File, work: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
     std::thread::scope(|scope| {
-        let (_is_working, end) = mpsc::channel::<()>();
-        scope.spawn(move || {
+        let (is_working, end) = mpsc::channel::<()>();
+        let flusher = scope.spawn(move || -> io::Result<()> {
             while end.recv_timeout(FLUSH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                let _ = nix::unistd::syncfs(disk);
+                nix::unistd::syncfs(disk)?;
             }
+            Ok(())
         });
-        work()
+        let done = work()?;
+        drop(is_working);
+        let flushed = flusher.join().unwrap_or(Ok(()));
+        flushed.map(|()| done).map_err(|error| Failure::system("cannot store the copy", &error))
     })
 }
 
