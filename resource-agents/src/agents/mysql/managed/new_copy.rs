@@ -120,7 +120,9 @@ pub(super) fn take(
     let memory_rows = copy_backoff::count(server, copy).inspect_err(|_| {
         let _ = side.work("remove the copy", || remove(&new));
     })?;
-    place(server, &side, old_data)?;
+    // The copy may have outlasted this call's deadline, and the options must still be read.
+    let placing = &call.advanced("puts the new copy in place");
+    place(&Server { call: placing, ..server.clone() }, &side, old_data)?;
 
     let call = &call.advanced("starts the server on its new copy");
     let server = &Server { call, ..server.clone() };
