@@ -4,12 +4,12 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
 
-use crate::agents::{self, builtin_names, is_builtin};
+use crate::builtin::{self, builtin_names, is_builtin};
 use crate::contract::fd3_writer::Channel;
-use crate::contract::{Action, Call, Context, Exit, Failure, Outcome, Parameters, silence};
+use crate::contract::{Action, Call, Context, Exit, Failure, Outcome, Parameters};
 use crate::health_checks::{as_user, http};
 use crate::ocf::{TOOLS, tools};
-use crate::shared::syscall;
+use crate::shared::{slow_status, syscall};
 
 /// The whole program. Call it first thing in `main`, with all arguments, while the process has
 /// one thread: descriptor 3 is taken over, and children are forked.
@@ -53,7 +53,7 @@ pub fn main_from_args(args: Vec<OsString>) -> i32 {
 fn run(args: &[String], channel: &mut Channel) -> Outcome {
     let wrong_call = |reason: String| Failure::new(Exit::Arguments, reason);
     let (name, rest) = split(args)?;
-    let agent = agents::find(&name).ok_or_else(|| {
+    let agent = builtin::find(&name).ok_or_else(|| {
         wrong_call(format!("there is no agent `{name}`; there are {}", builtin_names().join(", ")))
     })?;
     let meta = (agent.meta_data)();
@@ -90,7 +90,7 @@ fn run(args: &[String], channel: &mut Channel) -> Outcome {
         channel: std::mem::replace(channel, Channel::new(None)),
     };
     let outcome = match action {
-        Some(_) => silence::run(&mut call, agent.run),
+        Some(_) => slow_status::run(&mut call, agent.run),
         None => (agent.run_optional)(word, &call),
     };
     if let (Some(Action::Status), Ok(()), Some(setting)) = (action, &outcome, agent.listen_setting)

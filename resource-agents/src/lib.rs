@@ -11,31 +11,40 @@
 //! - [`init_script`] analyses an init script without running it.
 //! - [`agents::systemd`] contains the D-Bus client for systemd.
 //! - [`ocf`] provides the environment and tools that OCF agents expect.
+//!
+//! Each paragraph of `mod` lines is a layer, which imports only from the paragraphs before it.
 
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-pub mod agents;
 pub mod confinement;
-pub mod conformance;
 pub mod contract;
-pub mod copy_channel;
-pub mod health_checks;
 pub mod init_script;
-pub mod ocf;
+
 mod shared;
 
+pub mod ocf;
+mod supervised;
+
+pub mod health_checks;
+mod replicated;
+
+pub mod copy_channel;
+
+pub mod agents;
+
+mod builtin;
+
+pub mod conformance;
 mod dispatch;
 mod parameter_fault;
-mod replicated;
-mod supervised;
 
 pub use agents::vip::{ClusterAddresses, Landmark, find_landmarks};
 pub use agents::vip::{Neighbours, announce_own_address, answer_for, ask_neighbours};
 pub use shared::idle_sessions::OPEN_SESSIONS;
 
 pub use agents::process::batch_probe;
-pub use agents::{builtin_names, is_builtin, meta_data};
+pub use builtin::{builtin_names, is_builtin, meta_data};
 pub use crm_metadata as metadata;
 pub use dispatch::main_from_args;
 pub use metadata::{MetaData, parse_duration};

@@ -2,21 +2,21 @@
 
 use crm_collections::SortedMap;
 
-use crate::agents;
+use crate::builtin;
 use crate::contract::Parameters;
 use crate::metadata::{Problem, SettingsCheck, SettingsFault};
 
 /// What the built-in agent `name` refuses in `settings` and `hba` of a service.
 #[must_use]
 pub fn settings_faults(name: &str, check: &SettingsCheck<'_>) -> Vec<SettingsFault> {
-    agents::find(name).map(|agent| (agent.check_settings)(check)).unwrap_or_default()
+    builtin::find(name).map(|agent| (agent.check_settings)(check)).unwrap_or_default()
 }
 
 /// Why the built-in agent `name` would refuse these parameters on every machine.
 ///
 /// The caller checks for the faults that the meta-data show, such as a wrong type.
 pub fn parameter_fault(name: &str, written: &SortedMap<String, String>) -> Option<String> {
-    let agent = agents::find(name)?;
+    let agent = builtin::find(name)?;
     let meta = (agent.meta_data)();
     // To an agent, an empty value is no value.
     let mut given = written.clone();

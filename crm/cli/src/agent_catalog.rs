@@ -1,9 +1,10 @@
 //! The agents on this machine: the built-in ones, those added to the agents' directory, and OCF agents.
 
 use crate::resource_checks::{advice, objections, to_observing};
+use crm_agents::agents::ocf::promotable;
 use crm_agents::is_executable;
 use crm_agents::metadata::{Parameter, SettingsCheck, SettingsFault};
-use crm_agents::ocf::{OCF_ROOT, agent_path, parse_meta_data, promotable};
+use crm_agents::ocf::{OCF_ROOT, agent_path, parse_meta_data};
 use crm_agents::{MetaData, builtin_names, meta_data};
 use crm_collections::SortedMap;
 use crm_config::{AgentCatalog, FenceAgent, FenceParameter, Lookup, Objection, Sbd, SbdTimes};

@@ -2,9 +2,9 @@
 //! that needs promotion.
 
 use crate::agent_catalog::{describe, parse_name};
+use crm_agents::agents::ocf::promotable;
 use crm_agents::agents::systemd;
 use crm_agents::init_script::{InitScript, is_masked};
-use crm_agents::ocf;
 use crm_collections::SortedMap;
 use crm_config::Objection;
 use crm_core::model::{AgentClass, AgentRef, Resource};
@@ -19,9 +19,7 @@ const HEARTBEAT_SCRIPTS: &str = "/etc/ha.d/resource.d";
 pub(crate) fn objections(agent: &AgentRef, params: &SortedMap<String, String>) -> Vec<Objection> {
     let name = &agent.name;
     match &agent.class {
-        AgentClass::Own if name == ocf::promotable::NAME => {
-            promotable(params).into_iter().collect()
-        }
+        AgentClass::Own if name == promotable::NAME => promotable(params).into_iter().collect(),
         AgentClass::Own => Vec::new(),
         AgentClass::Ocf { .. } => relative_file(agent, params).into_iter().collect(),
         AgentClass::Systemd => unit(name),
@@ -117,7 +115,7 @@ fn promotable(params: &SortedMap<String, String>) -> Option<Objection> {
             "write `agent: ocf:PROVIDER:NAME`",
         );
     };
-    if ocf::promotable::compares_copies(&agent.name, params) {
+    if promotable::compares_copies(&agent.name, params) {
         let what = format!(
             "`{name}` compares the copies of all nodes through Pacemaker; here it could promote a stale one"
         );

@@ -4,9 +4,8 @@
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::agents::Agent;
 use crate::contract::deadline::Deadline;
-use crate::contract::{Action, Call, Failure, Outcome};
+use crate::contract::{Action, Agent, Call, Failure, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::interactive_child::{InteractiveChild, Next};
 use crate::shared::program_check::require_program;

@@ -4,12 +4,11 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
 
-use crate::agents::Agent;
 use crate::agents::filesystem::check_on_mount;
-use crate::contract::{Action, Call, Context, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Context, Failure, Outcome, Parameters};
 use crate::metadata::{ClaimKind, Kind, MetaData, Parameter};
 use crate::shared::child;
-use crate::shared::http_probe::{self, Page};
+use crate::supervised::http_probe::{self, Page};
 use crate::supervised::server_identity::{
     ExclusiveData, KnownPath, arguments_of, option, program_of,
 };

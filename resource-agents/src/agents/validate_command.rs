@@ -3,8 +3,7 @@
 use std::io::Write;
 use std::process::Command;
 
-use crate::agents::Agent;
-use crate::contract::{Call, Failure, Outcome};
+use crate::contract::{Agent, Call, Failure, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::child;
 

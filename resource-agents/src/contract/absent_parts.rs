@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::path::{Component, Path, PathBuf};
 
 use super::{Call, Failure, Outcome};
-use crate::shared::child;
+use crm_linux::child;
 
 /// The variable with the mount points of the earlier resources, one on each line.
 pub const ABSENT_MOUNTS: &str = "CRM_ABSENT_MOUNTS";

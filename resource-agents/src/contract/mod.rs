@@ -1,6 +1,7 @@
 //! The agent's side of the contract: actions, exit codes, parameters and the context of a call.
 
 pub mod absent_parts;
+mod agent;
 pub(crate) mod fd3_line;
 pub(crate) mod fd3_writer;
 pub(crate) mod roles;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use nix::libc::{EDQUOT, EMFILE, ENFILE, ENOBUFS, ENOMEM, ENOSPC};
 
+pub(crate) use crate::contract::agent::Agent;
 pub use crate::contract::fd3_line::{Line, Watch};
 pub use crate::contract::roles::DAEMON_SOCKET;
 
@@ -455,10 +457,13 @@ const DEFAULT_STATE_DIR: &str = "/run/crm/agents";
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metadata::{Kind, Parameter};
 
     #[test]
     fn crm_variables_win_over_ocf_and_empty_is_unset() {
-        let meta = crate::meta_data("vip").expect("builtin");
+        let parameters =
+            ["address", "interface", "prefix"].map(|name| Parameter::new(name, Kind::String, ""));
+        let meta = MetaData { parameters: parameters.into(), ..MetaData::default() };
         let given = Parameters::read(&meta, |name| match name {
             "CRM_ADDRESS" => Some("192.0.2.1".to_owned()),
             "OCF_RESKEY_address" => Some("192.0.2.2".to_owned()),

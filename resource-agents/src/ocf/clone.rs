@@ -56,6 +56,6 @@ pub fn link_tools(directory: &Path, program: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-pub(super) fn meta(name: &str) -> String {
+pub(crate) fn meta(name: &str) -> String {
     format!("OCF_RESKEY_CRM_meta_{name}")
 }

@@ -1,10 +1,7 @@
 //! OCF agents (`/usr/lib/ocf/resource.d/PROVIDER/NAME`), run as they are.
 
-mod clone;
+pub(crate) mod clone;
 mod environment;
-mod instance;
-pub mod promotable;
-pub mod service;
 pub(crate) mod tools;
 
 pub use clone::{clone_variables, link_tools};

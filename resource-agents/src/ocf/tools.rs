@@ -13,9 +13,9 @@ pub const TOOLS: [&str; 6] =
 /// The variable that names the directory of the attributes.
 pub(super) const DIRECTORY: &str = "CRM_OCF_ATTRIBUTES";
 /// The variable that names the primary, on a standby of a managed service.
-pub(super) const PRIMARY: &str = "CRM_OCF_PRIMARY";
+pub(crate) const PRIMARY: &str = "CRM_OCF_PRIMARY";
 /// The attribute that `crm_master` sets.
-pub(super) const SCORE: &str = "promotion-score";
+pub(crate) const SCORE: &str = "promotion-score";
 
 /// Pacemaker's exit codes.
 const FAILED: i32 = 1;
@@ -47,7 +47,7 @@ pub(crate) fn main(tool: &str, args: &[String]) -> i32 {
 }
 
 /// Agents compare the names of nodes with `uname -n`.
-pub(super) fn host() -> String {
+pub(crate) fn host() -> String {
     nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
 }
 
@@ -162,7 +162,7 @@ impl<'a> Request<'a> {
 }
 
 /// The file of an attribute. The name is escaped, so it cannot leave the directory.
-pub(super) fn file(directory: &Path, name: &str) -> PathBuf {
+pub(crate) fn file(directory: &Path, name: &str) -> PathBuf {
     directory.join(format!("attribute.{}", name.replace('%', "%25").replace('/', "%2f")))
 }
 

@@ -2,10 +2,10 @@
 
 pub(crate) mod background_check;
 pub(crate) mod direct_read;
-pub(crate) mod http_probe;
 pub(crate) mod idle_sessions;
 pub(crate) mod preparation;
 pub(crate) mod program_check;
+pub(crate) mod slow_status;
 pub(crate) mod start_record;
 pub(crate) mod state_files;
 pub(crate) mod tcp_probe;

@@ -9,6 +9,7 @@ mod delegated_server;
 pub(crate) mod descendants;
 pub(crate) mod environment;
 pub(crate) mod environment_marker;
+pub(crate) mod http_probe;
 pub(crate) mod listener;
 pub(crate) mod open_handles;
 pub(crate) mod other_resources;

@@ -10,6 +10,7 @@ mod drbd_stalls;
 mod drbd_status;
 mod filesystem;
 mod filesystem_in_use;
+mod layers;
 mod mounts;
 mod nfs;
 mod oracle;

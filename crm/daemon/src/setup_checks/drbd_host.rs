@@ -17,7 +17,7 @@ use std::path::Path;
 
 /// The DRBD resource that this cluster resource promotes, if any.
 pub fn promoted_by(resource: &Resource) -> Option<&String> {
-    let linbit = resource.agent.name == crm_agents::ocf::promotable::NAME
+    let linbit = resource.agent.name == crm_agents::agents::ocf::promotable::NAME
         && resource.params.get("agent").is_some_and(|agent| agent == "ocf:linbit:drbd");
     let drbd = resource.agent.class == AgentClass::Own && (resource.agent.name == "drbd" || linbit);
     resource.params.get("drbd_resource").filter(|_| drbd)

@@ -12,14 +12,13 @@ use std::process::Command;
 
 use nix::sys::signal::Signal;
 
-use crate::agents::Agent;
 use crate::contract::deadline::Pause;
-use crate::contract::{Action, Call, Context, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Context, Failure, Outcome, Parameters};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::child;
-use crate::shared::http_probe::{self, Page};
 use crate::shared::procfs::Stat;
 use crate::shared::state_files;
+use crate::supervised::http_probe::{self, Page};
 use crate::supervised::record::Record;
 use crate::supervised::server_identity::{
     ExclusiveData, KnownPath, arguments_of, option, program_of,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::{command, config, program, require_config, test};
 use crate::contract::{Call, Outcome};
-use crate::shared::http_probe::Page;
+use crate::supervised::http_probe::Page;
 
 /// Directives whose paths the configuration test opens, besides those that end in `File` or `Path`.
 const OPENED: [&str; 7] = [

@@ -38,9 +38,8 @@ pub(crate) use config_files::writes_alone;
 pub use config_files::{Files, main_file, missing_host, this_machine};
 pub use shutdown::disconnect_secondaries;
 
-use crate::agents::Agent;
 use crate::contract::deadline::Deadline;
-use crate::contract::{Action, Call, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Failure, Outcome, Parameters};
 use tools::{StateError, Tools};
 
 pub(crate) struct Drbd;

@@ -33,8 +33,7 @@ use std::path::{Component, PathBuf};
 
 use crm_linux::mountinfo;
 
-use crate::agents::Agent;
-use crate::contract::{Action, Call, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Failure, Outcome, Parameters};
 use crate::shared::child;
 use identity::FoundMount;
 pub(crate) use mount_queries::{

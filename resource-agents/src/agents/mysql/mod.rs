@@ -19,9 +19,8 @@ use crate::metadata::{ClaimKind, DRAIN, Kind, Listens, MetaData, PREPARE, Parame
 use crate::shared::preparation::Preparation;
 use std::path::PathBuf;
 
-use crate::agents::Agent;
 use crate::confinement::apparmor::Profile;
-use crate::contract::{Action, Call, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Failure, Outcome, Parameters};
 use crate::replicated::actions;
 use crate::shared::child;
 use crate::supervised::shell_words;

@@ -20,10 +20,9 @@ mod start;
 mod status;
 mod stop;
 
-use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Exit, Failure, Outcome, Parameters};
 use std::path::PathBuf;
 
-use crate::agents::Agent;
 use crate::metadata::{Kind, Listens, MetaData, Parameter};
 use crate::shared::child;
 use namespace::Namespace;

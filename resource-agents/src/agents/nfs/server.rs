@@ -122,7 +122,7 @@ impl Server {
 mod tests {
     use super::super::Nfs;
     use super::*;
-    use crate::agents::Agent;
+    use crate::contract::Agent;
     use crm_collections::SortedMap;
 
     fn server(given: &[(&str, &str)]) -> Result<Server, Failure> {

@@ -6,8 +6,7 @@
 use std::process::Command;
 
 use super::observer;
-use crate::agents::Agent;
-use crate::contract::{Action, Call, Exit, Failure, Outcome};
+use crate::contract::{Action, Agent, Call, Exit, Failure, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::interactive_child::{InteractiveChild, Next};
 use crate::supervised::user::User;

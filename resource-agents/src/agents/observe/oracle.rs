@@ -6,9 +6,8 @@ use std::process::Command;
 
 use super::login::Login;
 use super::{Role, RoleSource, observer, profile, report_once, watch};
-use crate::agents::Agent;
 use crate::contract::deadline::Deadline;
-use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Exit, Failure, Outcome, Parameters};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::child;
 use crate::shared::interactive_child::Dialogue;

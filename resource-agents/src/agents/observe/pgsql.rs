@@ -3,9 +3,8 @@
 use std::process::Command;
 
 use super::{MIN_POLL_INTERVAL, Role, RoleSource, observer, report_once, watch};
-use crate::agents::Agent;
 use crate::contract::deadline::Deadline;
-use crate::contract::{Action, Call, Exit, Failure, Outcome};
+use crate::contract::{Action, Agent, Call, Exit, Failure, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::child;
 use crate::shared::interactive_child::Dialogue;

@@ -14,10 +14,9 @@ use std::path::{Path, PathBuf};
 use nix::sys::signal::Signal;
 
 use self::processes::Processes;
-use crate::agents::Agent;
 use crate::agents::filesystem::check_on_mount;
 use crate::contract::deadline::{Deadline, Pause};
-use crate::contract::{Action, Call, Failure, Outcome, Parameters, Watch};
+use crate::contract::{Action, Agent, Call, Failure, Outcome, Parameters, Watch};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::procfs;
 use crate::supervised::environment;

@@ -23,8 +23,7 @@ mod start;
 mod status;
 mod stop;
 
-use crate::agents::Agent;
-use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Exit, Failure, Outcome, Parameters};
 use crate::metadata::{
     ClaimKind, DEMOTE, DRAIN, Kind, Listens, MetaData, PREPARE, PROMOTE, Parameter, SettingsCheck,
     SettingsFault,

@@ -15,9 +15,8 @@ use crm_collections::SortedMap;
 
 use super::Process;
 use super::validate::{OtherProcesses, validate};
-use crate::agents::Agent;
 use crate::contract::fd3_writer::Channel;
-use crate::contract::{Action, Call, Context, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Context, Failure, Outcome, Parameters};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::supervised::record::Record;
 

@@ -17,9 +17,8 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use nix::unistd::geteuid;
 
-use crate::agents::Agent;
 use crate::agents::filesystem::signal_by_name;
-use crate::contract::{Action, Call, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Failure, Outcome, Parameters};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::child;
 use crate::shared::syscall;

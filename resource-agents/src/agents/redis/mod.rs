@@ -21,8 +21,7 @@ mod stop;
 
 use std::path::{Path, PathBuf};
 
-use crate::agents::Agent;
-use crate::contract::{Call, Failure, Outcome};
+use crate::contract::{Agent, Call, Failure, Outcome};
 use crate::metadata::{DEMOTE, DRAIN, Kind, MetaData, PROMOTE, Parameter};
 use crate::replicated::actions;
 use crate::shared::child;

@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::server::Server;
 use super::{ACTIONS, Instance, Route, default_config, run_optional};
-use crate::agents::Agent;
-use crate::contract::{Call, Outcome};
+use crate::contract::{Agent, Call, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::replicated::actions;
 

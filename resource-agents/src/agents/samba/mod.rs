@@ -15,10 +15,9 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
 
-use crate::agents::Agent;
 use crate::agents::filesystem::check_on_mount;
 use crate::contract::deadline::{Deadline, PROBE_TIMEOUT};
-use crate::contract::{Action, Call, Context, Failure, Outcome, Parameters};
+use crate::contract::{Action, Agent, Call, Context, Failure, Outcome, Parameters};
 use crate::metadata::{ClaimKind, Kind, Listens, MetaData, Parameter};
 use crate::shared::child;
 use crate::shared::procfs::Stat;

@@ -27,9 +27,8 @@ pub use timeouts::review_timeouts;
 pub use unit_checks::{Objection, review};
 pub(crate) use unit_name::UNIT as NOTED_UNIT;
 
-use crate::agents::Agent;
 use crate::contract::deadline::Pause;
-use crate::contract::{Action, Call, Outcome};
+use crate::contract::{Action, Agent, Call, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
 use manager::Manager;
 

@@ -19,9 +19,10 @@ mod source_address;
 mod start_record;
 mod sysctl;
 
-use crate::agents::Agent;
 use crate::contract::absent_parts::NEW_RESOURCE;
-use crate::contract::{Action, Call, EarlyTakeover, Exit, Failure, Outcome, Parameters, Watch};
+use crate::contract::{
+    Action, Agent, Call, EarlyTakeover, Exit, Failure, Outcome, Parameters, Watch,
+};
 use crate::metadata::{ActionSpec, ClaimKind, Kind, MetaData, Observe, Parameter};
 use crate::shared::start_record::StartRecord;
 use add_address::AddressRequest;

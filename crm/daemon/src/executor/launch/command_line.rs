@@ -85,7 +85,7 @@ pub(crate) fn call(paths: &AgentPaths, operation: &Operation, token: &str) -> Re
             if operation.word.roles.is_some()
                 || (spec.options.is_managed && replacement.is_some()) =>
         {
-            let agent = replacement.unwrap_or(crm_agents::ocf::service::NAME);
+            let agent = replacement.unwrap_or(crm_agents::agents::ocf::service::NAME);
             let arguments = vec![agent.to_owned(), word];
             let mut call = call(paths.agent_program.clone(), arguments, Convention::Ocf);
             call.own_name = Some(AGENT_NAME);

@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use super::{ACTIONS, Server};
-use crate::agents::Agent;
 use crate::agents::mysql::client::Account;
 use crate::agents::mysql::{Instance, MOVE_ACTIONS, SERVERS};
-use crate::contract::{Call, Failure, Outcome};
+use crate::contract::{Agent, Call, Failure, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::replicated::actions;
 use crate::shared::child;

@@ -4,10 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use super::instance::{Instance, Role};
-use super::tools;
-use crate::agents::Agent;
-use crate::contract::{Action, Call, Context, Exit, Failure, Outcome};
+use crate::contract::{Action, Agent, Call, Context, Exit, Failure, Outcome};
 use crate::metadata::{ActionSpec, DEMOTE, Kind, MetaData, PROMOTE, Parameter};
+use crate::ocf::tools;
 use crate::replicated::SYSTEM;
 use crate::shared::state_files;
 

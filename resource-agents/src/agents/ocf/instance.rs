@@ -4,9 +4,9 @@ use crm_collections::SortedMap;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::clone::{clone_variables, link_tools, meta};
-use super::{OCF_ROOT, agent_path, environment, tools};
 use crate::contract::{Call, Exit, Failure, Outcome};
+use crate::ocf::clone::{clone_variables, link_tools, meta};
+use crate::ocf::{OCF_ROOT, agent_path, environment, tools};
 use crate::shared::child::{self, Finished};
 use crate::shared::state_files;
 

@@ -3,9 +3,9 @@
 use crm_collections::SortedMap;
 
 use super::instance::{Instance, Role};
-use crate::agents::{Agent, drbd};
+use crate::agents::drbd;
 use crate::contract::deadline::Pause;
-use crate::contract::{Action, Call, Failure, Outcome};
+use crate::contract::{Action, Agent, Call, Failure, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::state_files;
 
