@@ -7,8 +7,8 @@
 
 use std::path::PathBuf;
 
+use super::binlog::gtids::Gtids;
 use super::binlog::{FileHeader, Log};
-use super::gtids::Gtids;
 use super::history::{History, Promotion};
 use super::server_state::ServerState;
 use super::side_directory::SideDirectory;

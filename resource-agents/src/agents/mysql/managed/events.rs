@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::launch::RUNS_EVENTS;
-use super::server_options::ServerOptions;
+use super::options::server_options::ServerOptions;
 use super::{Server, write_guard};
 use crate::contract::deadline::Deadline;
 

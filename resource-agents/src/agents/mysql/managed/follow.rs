@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::gtids::Gtids;
+use super::binlog::gtids::Gtids;
 use super::history::{Configured, History, Promotion, Resume};
 use super::launch::{DETACHED, NOT_MARIADB};
 use super::new_copy::{self, OldData};

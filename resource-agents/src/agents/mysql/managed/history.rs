@@ -3,7 +3,7 @@
 //! The server's own check is not enough. It accepts a GTID from a branch that a failover has
 //! abandoned, if the same server has written a later one since.
 
-use super::gtids::{Gtid, Gtids};
+use super::binlog::gtids::{Gtid, Gtids};
 use super::server_state::ServerState;
 use super::side_directory::SideDirectory;
 use crate::replicated::unix_time;
@@ -18,7 +18,7 @@ const GTIDS_MAX: usize = 300;
 /// The text that a primary publishes: `HOST|FILE|OFFSET|GTIDS|TIME|PREVIOUS`. Replicas of earlier
 /// releases begin at the file and offset. `PREVIOUS` is the time of the promotion before.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Promotion(pub(super) String);
+pub(crate) struct Promotion(pub(super) String);
 
 impl Promotion {
     /// For a server that is about to take its first write.

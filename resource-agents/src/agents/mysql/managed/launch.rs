@@ -3,10 +3,11 @@
 use std::process::Command;
 
 use super::crash_recovery::{CUT_OFF, KEEP_ALL, Tail};
-use super::filters::{self, Logged};
-use super::server_options::ServerOptions;
+use super::options::filters::{self, Logged};
+use super::options::required_options;
+use super::options::server_options::ServerOptions;
 use super::server_state::ServerState;
-use super::{Server, backup, new_copy, required_options, semi_sync, server_log, side_directory};
+use super::{Server, backup, new_copy, semi_sync, server_log, side_directory};
 use crate::agents::mysql::{client, start};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Action, Failure, Outcome};

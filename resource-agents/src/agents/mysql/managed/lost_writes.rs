@@ -7,8 +7,8 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::Server;
+use super::binlog::gtids::Gtids;
 use super::binlog::{FileHeader, Log, Transaction};
-use super::gtids::Gtids;
 use super::history::History;
 use super::side_directory::SideDirectory;
 use crate::agents::mysql::client;

@@ -4,30 +4,21 @@
 
 mod backup;
 mod binlog;
-mod copy_backoff;
 mod crash_recovery;
 mod divergence;
-mod engine_files;
 mod events;
-mod filters;
 mod follow;
-mod gtids;
 mod history;
-mod kept_logs;
 mod launch;
-mod listed_log;
-mod log_reset;
 mod lost_writes;
-mod new_columns;
 mod new_copy;
 pub(crate) mod ocf_name;
+mod options;
 mod promote;
 mod queries;
-mod required_options;
 mod restored_data;
 mod semi_sync;
 mod server_log;
-mod server_options;
 mod server_report;
 mod server_state;
 mod side_directory;
@@ -69,7 +60,7 @@ pub(super) fn parameters() -> [Parameter; 5] {
 
 /// This node's server.
 #[derive(Clone)]
-pub(super) struct Server<'a> {
+pub(crate) struct Server<'a> {
     call: &'a Call,
     instance: Instance,
     /// The account with which a replica logs in at the primary.

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use super::binlog::log_reset::LogMark;
 use super::history::{History, Promotion};
 use super::launch::{DETACHED, RUNS_EVENTS};
-use super::log_reset::LogMark;
 use super::server_state::ServerState;
 use super::stop::END_SESSIONS;
 use super::{Server, divergence, events, lost_writes, semi_sync, write_guard};

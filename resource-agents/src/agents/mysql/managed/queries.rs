@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::Server;
-use super::server_options::ServerOptions;
+use super::options::server_options::ServerOptions;
 use crate::agents::mysql::client::{self, Answer, error_number};
 use crate::contract::Failure;
 use crate::contract::deadline::Deadline;

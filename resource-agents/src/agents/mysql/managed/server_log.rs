@@ -5,7 +5,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use super::Server;
-use super::server_options::ServerOptions;
+use super::options::server_options::ServerOptions;
 use super::side_directory::SideDirectory;
 use crate::supervised::output;
 

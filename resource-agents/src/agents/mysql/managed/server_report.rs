@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use super::Server;
 use super::launch::RUNS_EVENTS;
+use super::options::required_options;
 use super::server_state::ServerState;
 use super::side_directory::SideDirectory;
-use super::{Server, required_options};
 use crate::contract::deadline::Deadline;
 use crate::replicated::markers::Marker;
 use crate::replicated::{Database, unix_time};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::Server;
+use super::binlog::gtids::Gtids;
 use super::binlog::{Log, position};
-use super::gtids::Gtids;
 use super::write_guard::EXEMPT_ACCOUNTS;
 use crate::contract::deadline::Deadline;
 use crate::replicated::QueryError;
@@ -28,7 +28,7 @@ const QUERY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 's
 pub(super) const LOG_UNAVAILABLE: &str = "1236";
 pub(super) const ACCESS_DENIED: &str = "1045";
 
-pub(super) struct ServerState(pub(super) Fields);
+pub(crate) struct ServerState(pub(super) Fields);
 
 impl ServerState {
     pub(super) fn read(server: &Server<'_>, deadline: Deadline) -> Result<ServerState, QueryError> {

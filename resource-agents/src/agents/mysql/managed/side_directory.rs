@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::gtids::Gtids;
+use super::binlog::gtids::Gtids;
 use super::history::Promotion;
 use crate::agents::mysql::Instance;
 use crate::contract::{Failure, Outcome};
@@ -24,7 +24,7 @@ const CHECKED: &str = "crm-checked";
 const RENEWED: &str = "crm-renewed";
 const MAX_BYTES: u64 = 16 << 20;
 
-pub(super) struct SideDirectory {
+pub(crate) struct SideDirectory {
     pub(super) datadir: PathBuf,
     pub(super) owner: Credentials,
 }

@@ -3,17 +3,17 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::filters::{self, Logged};
-use super::gtids::Gtids;
+use super::binlog::gtids::Gtids;
+use super::binlog::kept_logs;
+use super::binlog::log_reset::LogMark;
 use super::history::{History, Promotion};
 use super::launch::{self, DETACHED, NOT_MARIADB};
-use super::log_reset::LogMark;
+use super::options::filters::{self, Logged};
+use super::options::required_options;
 use super::server_state::{ACCESS_DENIED, LOG_UNAVAILABLE, ServerState};
 use super::side_directory::SideDirectory;
-use super::{Server, backup, crash_recovery, divergence, events, lost_writes, required_options};
-use super::{
-    kept_logs, restored_data, semi_sync, server_log, server_report, switchover, write_guard,
-};
+use super::{Server, backup, crash_recovery, divergence, events, lost_writes};
+use super::{restored_data, semi_sync, server_log, server_report, switchover, write_guard};
 use crate::agents::mysql::planned_move;
 use crate::contract::deadline::Deadline;
 use crate::replicated::certificates::CertificateFiles;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use super::binlog::log_reset::LogMark;
 use super::binlog::{FileHeader, Log, position};
 use super::history::Promotion;
 use super::launch::RUNS_EVENTS;
-use super::log_reset::LogMark;
 use super::{Server, events};
 use crate::agents::mysql::stop;
 use crate::contract::Outcome;

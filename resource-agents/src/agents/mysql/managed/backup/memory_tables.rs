@@ -64,7 +64,7 @@ pub(super) fn read(server: &Server<'_>) -> Result<File, Failure> {
 
 /// For the server that has just started on the copy. A row that does not fit is left out, like
 /// those that a restart loses.
-pub(in crate::agents::mysql::managed) fn load(server: &Server<'_>, mut rows: File) -> Outcome {
+pub(crate) fn load(server: &Server<'_>, mut rows: File) -> Outcome {
     LOADED.set(server.call, &process(server))?;
     let deadline = server.call.context.deadline;
     let mut command = client::local_command(&server.instance, deadline)?;
@@ -81,10 +81,7 @@ pub(in crate::agents::mysql::managed) fn load(server: &Server<'_>, mut rows: Fil
 }
 
 /// Whether a replica has such tables, and has restarted since its copy.
-pub(in crate::agents::mysql::managed) fn were_emptied(
-    server: &Server<'_>,
-    deadline: Deadline,
-) -> bool {
+pub(crate) fn were_emptied(server: &Server<'_>, deadline: Deadline) -> bool {
     let query = "SELECT COUNT(*) AS found FROM information_schema.tables \
         WHERE engine = 'MEMORY' AND table_type NOT IN ('TEMPORARY', 'SYSTEM VIEW')";
     LOADED.get(server.call) != Some(process(server))

@@ -11,9 +11,9 @@ use nix::fcntl::{FcntlArg, fcntl};
 
 use super::{BACKUP, EXTRACT, Facts, Tool, check_programs, disk_space, program, series_of};
 use crate::agents::mysql::managed::Server;
-use crate::agents::mysql::managed::engine_files::EngineFiles;
-use crate::agents::mysql::managed::gtids::Gtids;
-use crate::agents::mysql::managed::server_options::ServerOptions;
+use crate::agents::mysql::managed::binlog::gtids::Gtids;
+use crate::agents::mysql::managed::options::engine_files::EngineFiles;
+use crate::agents::mysql::managed::options::server_options::ServerOptions;
 use crate::agents::mysql::managed::side_directory::SideDirectory;
 use crate::contract::deadline::Deadline;
 use crate::contract::{Failure, Outcome};
@@ -27,7 +27,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const BACKUP_FILES: [&str; 3] = ["xtrabackup_", "mariadb_backup_", "backup-my.cnf"];
 
 /// A primary that is ready to send a copy, for which this node has room and programs.
-pub(in crate::agents::mysql::managed) struct Source<'a> {
+pub(crate) struct Source<'a> {
     server: &'a Server<'a>,
     node: &'a str,
     input: Receiver,
@@ -37,10 +37,10 @@ pub(in crate::agents::mysql::managed) struct Source<'a> {
 }
 
 /// What belongs to a copy besides its files.
-pub(in crate::agents::mysql::managed) struct Copied {
+pub(crate) struct Copied {
     /// The last transactions in the primary's own log that it includes.
-    pub(in crate::agents::mysql::managed) gtids: Gtids,
-    pub(in crate::agents::mysql::managed) memory_rows: File,
+    pub(crate) gtids: Gtids,
+    pub(crate) memory_rows: File,
 }
 
 impl From<Failure> for OpenError {
@@ -56,10 +56,7 @@ impl From<OpenError> for Failure {
 }
 
 impl<'a> Source<'a> {
-    pub(in crate::agents::mysql::managed) fn examine(
-        server: &'a Server<'a>,
-        node: &'a str,
-    ) -> Result<Source<'a>, OpenError> {
+    pub(crate) fn examine(server: &'a Server<'a>, node: &'a str) -> Result<Source<'a>, OpenError> {
         let (instance, options) = (&server.instance, ServerOptions::read(server));
         let refused = |why: String| Err(OpenError::Failed(why));
         check_programs(instance)?;
@@ -96,7 +93,7 @@ impl<'a> Source<'a> {
     }
 
     /// Fills an empty directory with files on which the server can start.
-    pub(in crate::agents::mysql::managed) fn copy_to(
+    pub(crate) fn copy_to(
         mut self,
         side: &SideDirectory,
         directory: &Path,

@@ -14,10 +14,7 @@ const INTERVAL_AFTER_FAULT: Duration = Duration::from_secs(3);
 const SUSPECTED: &str = "suspected";
 
 /// Why a copy from this primary would fail, as far as the last check knows.
-pub(in crate::agents::mysql::managed) fn fault(
-    server: &Server<'_>,
-    primary: &str,
-) -> Option<String> {
+pub(crate) fn fault(server: &Server<'_>, primary: &str) -> Option<String> {
     let check = BackgroundCheck::named(server.call, "copy-check").ok()?;
     let result = check.result().unwrap_or_default();
     let last = result.split_once('\n').filter(|(node, _)| *node == primary).map(|(_, it)| it);

@@ -34,7 +34,7 @@ const RESERVE_BYTES: u64 = 1 << 30;
 const NO_DATABASES: [&str; 2] = ["lost+found", side_directory::NAME];
 
 /// The action `send-copy`.
-pub(in crate::agents::mysql::managed) fn send(server: &Server<'_>) -> Outcome {
+pub(crate) fn send(server: &Server<'_>) -> Outcome {
     syscall::ordinary_priority();
     let _ = fs::write("/proc/self/oom_score_adj", "0");
     let mut out = copy_channel::accept()?;

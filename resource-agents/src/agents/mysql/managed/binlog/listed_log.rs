@@ -4,10 +4,10 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
-use super::Server;
-use super::binlog::{Statement, position};
-use super::queries::quoted;
+use super::{Statement, position};
 use crate::agents::mysql::client;
+use crate::agents::mysql::managed::Server;
+use crate::agents::mysql::managed::queries::quoted;
 use crate::contract::deadline::Deadline;
 use crate::replicated::position::Position;
 use crate::shared::child;
@@ -16,7 +16,7 @@ const EVENTS_PER_QUERY: usize = 5000;
 const MAX_OUTPUT: u64 = 1 << 26;
 
 /// The statements of other servers in this part of the log, and how far it was listed in time.
-pub(super) fn replicated_statements(
+pub(crate) fn replicated_statements(
     server: &Server<'_>,
     own_id: u64,
     files: &[PathBuf],

@@ -1,9 +1,9 @@
 //! Finds the options that keep writes from a replica, or make it pass over errors. The positions of
 //! the two servers stay equal all the same, so nothing else would show the difference.
 
-use super::Server;
 use super::server_options::ServerOptions;
-use super::server_state::ServerState;
+use crate::agents::mysql::managed::Server;
+use crate::agents::mysql::managed::server_state::ServerState;
 use crate::contract::deadline::Deadline;
 use crate::replicated::Database;
 use crate::replicated::markers::Marker;
@@ -33,18 +33,18 @@ const OF_A_REPLICA: [(&str, &[&str]); 15] = [
 /// A server's process, and the filter of its log, which only a restart can change.
 const LOG_FILTER: Marker = Marker("log-filter");
 
-pub(super) fn fault(option: &str) -> String {
+pub(crate) fn fault(option: &str) -> String {
     format!("`{option}` makes a replica differ, so remove that option and restart the server")
 }
 
-pub(super) fn in_options(options: &ServerOptions) -> Option<&'static str> {
+pub(crate) fn in_options(options: &ServerOptions) -> Option<&'static str> {
     let value = |name: &str| options.value(name).unwrap_or_default();
     let of_log = OF_THE_LOG.into_iter().map(|(name, _)| name).find(|it| !value(it).is_empty());
     of_log.or_else(|| first_harmful(value))
 }
 
 /// The option with which a running server leaves out some of what it receives.
-pub(super) fn of_replica(state: &ServerState) -> Option<&'static str> {
+pub(crate) fn of_replica(state: &ServerState) -> Option<&'static str> {
     first_harmful(|name| state.0.text(name))
 }
 
@@ -58,14 +58,14 @@ fn first_harmful<'a>(value: impl Fn(&str) -> &'a str) -> Option<&'static str> {
 
 /// What a running server writes to its binary log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Logged {
+pub(crate) enum Logged {
     Everything,
     FilteredBy(&'static str),
     Unknown,
 }
 
 impl Logged {
-    pub(super) fn ask(server: &Server<'_>, state: &ServerState, deadline: Deadline) -> Logged {
+    pub(crate) fn ask(server: &Server<'_>, state: &ServerState, deadline: Deadline) -> Logged {
         let pid = format!("{} ", server.process().ok().flatten().unwrap_or_default());
         let known = LOG_FILTER.get(server.call).and_then(|it| Some(it.strip_prefix(&pid)?.into()));
         let found: Option<String> = known.or_else(|| {
@@ -85,7 +85,7 @@ impl Logged {
         filter.map_or(Logged::Everything, |(name, _)| Logged::FilteredBy(name))
     }
 
-    pub(super) fn filter(self) -> Option<&'static str> {
+    pub(crate) fn filter(self) -> Option<&'static str> {
         if let Logged::FilteredBy(name) = self { Some(name) } else { None }
     }
 }

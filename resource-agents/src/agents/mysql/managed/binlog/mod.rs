@@ -1,5 +1,10 @@
 //! Reads the files of the binary log. Call these functions with the rights of the server's user.
 
+pub(super) mod gtids;
+pub(super) mod kept_logs;
+pub(super) mod listed_log;
+pub(super) mod log_reset;
+
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
@@ -7,11 +12,11 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use super::gtids::{Gtid, Gtids};
 use crate::contract::Call;
 use crate::contract::deadline::Deadline;
 use crate::replicated::markers::Marker;
 use crate::replicated::position::Position;
+use gtids::{Gtid, Gtids};
 
 /// The first event follows four magic bytes.
 const FIRST_EVENT: u64 = 4;
@@ -39,7 +44,7 @@ pub(super) fn position(file: &str, offset: u64) -> Option<Position> {
     Some(Position(u64::from(number) << 32 | offset.min(u32::MAX.into())))
 }
 
-pub(super) struct Log {
+pub(crate) struct Log {
     /// The file that lists the others.
     pub(super) index: PathBuf,
     pub(super) server_id: u64,
@@ -54,7 +59,7 @@ pub(super) struct Transaction {
     changes_data: bool,
 }
 
-pub(super) struct Statement {
+pub(crate) struct Statement {
     /// The default database of its session.
     pub(super) database: String,
     pub(super) text: String,

@@ -7,10 +7,10 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use super::Server;
-use super::binlog::{FileHeader, Log};
-use super::server_state::ServerState;
-use super::side_directory::{self, SideDirectory};
+use super::{FileHeader, Log};
+use crate::agents::mysql::managed::Server;
+use crate::agents::mysql::managed::server_state::ServerState;
+use crate::agents::mysql::managed::side_directory::{self, SideDirectory};
 
 fn directory(side: &SideDirectory, log: &Log) -> io::Result<PathBuf> {
     let newest = log.newest(&side.datadir)?;
@@ -18,7 +18,7 @@ fn directory(side: &SideDirectory, log: &Log) -> io::Result<PathBuf> {
 }
 
 /// A log that cannot be kept prevents no copy, because the service needs its replica more.
-pub(super) fn keep(server: &Server<'_>, side: &SideDirectory) {
+pub(crate) fn keep(server: &Server<'_>, side: &SideDirectory) {
     let Some(log) = Log::remembered(server.call) else { return };
     let _ = side.work("keep the binary log", || {
         let directory = directory(side, &log)?;
@@ -41,7 +41,7 @@ fn link(file: &Path, directory: &Path) -> io::Result<()> {
     fs::hard_link(file, directory.join(format!("{name}-{}", FileHeader::read(file)?.created)))
 }
 
-pub(super) fn expire(side: &SideDirectory, state: &ServerState) {
+pub(crate) fn expire(side: &SideDirectory, state: &ServerState) {
     let (Some(log), Some(expiry)) = (state.log(), state.log_expiry()) else { return };
     let _ = side.work("remove expired logs", || {
         for file in fs::read_dir(directory(side, &log)?)?.flatten() {

@@ -1,16 +1,16 @@
 //! The options on which replication depends. The agent sets them, whatever the option files say.
 
-use super::Server;
-use super::launch::RUNS_EVENTS;
 use super::server_options::ServerOptions;
-use super::server_state::ServerState;
+use crate::agents::mysql::managed::Server;
+use crate::agents::mysql::managed::launch::RUNS_EVENTS;
+use crate::agents::mysql::managed::server_state::ServerState;
 use crate::contract::deadline::Deadline;
 use crate::replicated::Database;
 use crate::replicated::markers::Marker;
 
 /// These can also be set while the server runs. With a statement in the log, the replica would
 /// compute its own values. With a relaxed flush, a crash would separate the tables from the log.
-pub(super) const DYNAMIC: [(&str, &str); 3] =
+pub(crate) const DYNAMIC: [(&str, &str); 3] =
     [("binlog_format", "ROW"), ("sync_binlog", "1"), ("innodb_flush_log_at_trx_commit", "1")];
 /// The server does not start with both of the first two.
 const AT_START: [&str; 3] = [
@@ -25,7 +25,7 @@ const PURGE_GUARD: &str = "slave_connections_needed_for_purge";
 /// The process whose expiry of logs was checked.
 const EXPIRY_CHECKED: Marker = Marker("expiry-checked");
 
-pub(super) fn at_start(options: &ServerOptions) -> Vec<String> {
+pub(crate) fn at_start(options: &ServerOptions) -> Vec<String> {
     let mut all = Vec::from(AT_START.map(String::from));
     all.extend(DYNAMIC.map(|(name, value)| format!("--{name}={value}")));
     all.extend((!has_expiry(options)).then(|| format!("--{EXPIRY}")));
@@ -38,7 +38,7 @@ fn has_expiry(options: &ServerOptions) -> bool {
 }
 
 /// For a server that something else has started or changed. The next check repeats what fails.
-pub(super) fn enforce(server: &Server<'_>, state: &ServerState, deadline: Deadline) {
+pub(crate) fn enforce(server: &Server<'_>, state: &ServerState, deadline: Deadline) {
     let call = server.call;
     let wrong = DYNAMIC.into_iter().filter(|(name, value)| state.0.text(name) != *value);
     let mut settings = Vec::from_iter(wrong.map(|(name, value)| format!("{name}={value}")));

@@ -2,17 +2,17 @@
 
 use std::process::Command;
 
-use super::Server;
+use crate::agents::mysql::managed::Server;
 use crate::shared::child;
 
 const MAX_OUTPUT: u64 = 256 << 10;
 
 /// Each as its name with underscores, and its value.
-pub(super) struct ServerOptions(Vec<(String, String)>);
+pub(crate) struct ServerOptions(Vec<(String, String)>);
 
 impl ServerOptions {
     /// A file that the server cannot read makes its start fail, with a better message.
-    pub(super) fn read(server: &Server<'_>) -> ServerOptions {
+    pub(crate) fn read(server: &Server<'_>) -> ServerOptions {
         let instance = &server.instance;
         let printed = instance.program().ok().and_then(|program| {
             let mut command = Command::new(program);
@@ -30,7 +30,7 @@ impl ServerOptions {
         )
     }
 
-    pub(super) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> ServerOptions {
+    pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> ServerOptions {
         let option = |word: &str| {
             let (name, value) = word.split_once('=').unwrap_or((word, "ON"));
             let name = name.strip_prefix("--")?.replace('-', "_");
@@ -43,11 +43,11 @@ impl ServerOptions {
         ServerOptions(words.filter_map(option).collect())
     }
 
-    pub(super) fn value(&self, name: &str) -> Option<&str> {
+    pub(crate) fn value(&self, name: &str) -> Option<&str> {
         self.0.iter().rfind(|(found, _)| found == name).map(|(_, value)| value.as_str())
     }
 
-    pub(super) fn is_on(&self, name: &str) -> bool {
+    pub(crate) fn is_on(&self, name: &str) -> bool {
         let is_off = |value: &str| {
             ["off", "0", "false", "disabled"].iter().any(|it| value.eq_ignore_ascii_case(it))
         };

@@ -7,10 +7,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::binlog::{FileHeader, Log};
-use super::filters::Logged;
-use super::history::Promotion;
-use super::side_directory::SideDirectory;
+use super::{FileHeader, Log};
+use crate::agents::mysql::managed::history::Promotion;
+use crate::agents::mysql::managed::options::filters::Logged;
+use crate::agents::mysql::managed::side_directory::SideDirectory;
 use crate::contract::Outcome;
 use crate::replicated::unix_time;
 
@@ -20,31 +20,31 @@ const FILTERED: &str = " filtered";
 
 /// The newest file of the binary log at a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct LogMark {
+pub(crate) struct LogMark {
     number: u32,
     created: u32,
     /// Identifies the last reset since the promotion.
-    pub(super) reset: Option<u32>,
+    pub(crate) reset: Option<u32>,
     is_filtered: bool,
 }
 
 impl LogMark {
-    pub(super) fn stored(side: &SideDirectory) -> Option<LogMark> {
+    pub(crate) fn stored(side: &SideDirectory) -> Option<LogMark> {
         LogMark::parse(&side.load(MARK_FILE)?)
     }
 
-    pub(super) fn store(&self, side: &SideDirectory) -> Outcome {
+    pub(crate) fn store(&self, side: &SideDirectory) -> Outcome {
         side.store(MARK_FILE, &self.text())
     }
 
     /// Makes the next check begin anew, for a log in which no replica has a position yet.
-    pub(super) fn forget(side: &SideDirectory) {
+    pub(crate) fn forget(side: &SideDirectory) {
         // A mark that stays can only cause a needless copy.
         let _ = side.work("remove a note", || std::fs::remove_file(side.datadir.join(MARK_FILE)));
     }
 
     /// The mark of the log as it is now. It is `last` while the newest file has no header.
-    pub(super) fn current(
+    pub(crate) fn current(
         side: &SideDirectory,
         log: &Log,
         last: Option<LogMark>,
@@ -54,7 +54,7 @@ impl LogMark {
         side.work("read the binary log", read).ok().flatten().or(last)
     }
 
-    pub(super) fn with_filter(self, logged: Logged) -> LogMark {
+    pub(crate) fn with_filter(self, logged: Logged) -> LogMark {
         let is_filtered = logged.filter().is_some();
         if logged == Logged::Unknown || is_filtered == self.is_filtered {
             return self;
@@ -63,7 +63,7 @@ impl LogMark {
     }
 
     /// The text that has to replace the published one, if the log was reset since.
-    pub(super) fn republished(&self, published: &Promotion) -> Option<Promotion> {
+    pub(crate) fn republished(&self, published: &Promotion) -> Option<Promotion> {
         let describe = if self.is_filtered { Promotion::filtered } else { Promotion::without_log };
         let text = describe(published.host(), self.reset?.into());
         Some(text).filter(|it| it != published)

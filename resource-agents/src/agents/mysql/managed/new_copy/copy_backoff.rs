@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::Server;
+use crate::agents::mysql::managed::Server;
 use crate::contract::{Failure, Outcome};
 use crate::replicated::markers::Marker;
 

@@ -4,14 +4,14 @@ use crm_collections::SortedMap;
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Gtid {
-    pub(super) domain: u64,
-    pub(super) server: u64,
-    pub(super) sequence: u64,
+pub(crate) struct Gtid {
+    pub(crate) domain: u64,
+    pub(crate) server: u64,
+    pub(crate) sequence: u64,
 }
 
 impl Gtid {
-    pub(super) fn all_in(list: &str) -> impl Iterator<Item = Gtid> {
+    pub(crate) fn all_in(list: &str) -> impl Iterator<Item = Gtid> {
         list.split(',').filter_map(|text| {
             let parts = Vec::from_iter(text.trim().split('-').flat_map(str::parse));
             let [domain, server, sequence] = parts[..] else { return None };
@@ -28,39 +28,39 @@ impl fmt::Display for Gtid {
 
 /// The last transaction in each replication domain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Gtids(SortedMap<u64, Gtid>);
+pub(crate) struct Gtids(SortedMap<u64, Gtid>);
 
 impl Gtids {
-    pub(super) fn parse(list: &str) -> Gtids {
+    pub(crate) fn parse(list: &str) -> Gtids {
         Gtid::all_in(list).collect()
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = Gtid> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Gtid> {
         self.0.values().copied()
     }
 
-    pub(super) fn last_in(&self, domain: u64) -> Option<Gtid> {
+    pub(crate) fn last_in(&self, domain: u64) -> Option<Gtid> {
         self.0.get(&domain).copied()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(super) fn merged(&self, other: &Gtids) -> Gtids {
+    pub(crate) fn merged(&self, other: &Gtids) -> Gtids {
         self.iter().chain(other.iter()).collect()
     }
 
-    pub(super) fn ends_before(&self, gtid: Gtid) -> bool {
+    pub(crate) fn ends_before(&self, gtid: Gtid) -> bool {
         self.last_in(gtid.domain).is_none_or(|last| last.sequence < gtid.sequence)
     }
 
     /// Whether it is ahead in any domain.
-    pub(super) fn is_ahead_of(&self, other: &Gtids) -> bool {
+    pub(crate) fn is_ahead_of(&self, other: &Gtids) -> bool {
         self.iter().any(|gtid| other.ends_before(gtid))
     }
 
-    pub(super) fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.iter().fold(0, |sum, last| sum.saturating_add(last.sequence))
     }
 }

@@ -3,6 +3,8 @@
 //! The copy is made in `.crm/new`, while the old data stay as they are. The directory's name then
 //! tells how far the exchange has come, so that the next start can finish it after a crash.
 
+mod copy_backoff;
+
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -10,12 +12,12 @@ use std::path::Path;
 
 use super::backup::memory_tables;
 use super::backup::receive::Source;
-use super::engine_files::EngineFiles;
+use super::binlog::gtids::Gtids;
 use super::follow::{self, Primary};
-use super::gtids::Gtids;
-use super::server_options::ServerOptions;
+use super::options::engine_files::EngineFiles;
+use super::options::server_options::ServerOptions;
 use super::side_directory::{self, SideDirectory};
-use super::{Server, copy_backoff, lost_writes};
+use super::{Server, lost_writes};
 use crate::agents::filesystem::check_on_mount;
 use crate::agents::mysql::datadir;
 use crate::contract::{Failure, Outcome};
@@ -102,7 +104,7 @@ pub(super) fn take(
     if server.process()?.is_some() {
         server.shut_down()?;
     }
-    super::kept_logs::keep(server, &side);
+    super::binlog::kept_logs::keep(server, &side);
     let copy = || {
         side.work("prepare a new copy", || fs::create_dir_all(&new))?;
         let copied = source.copy_to(&side, &new)?;

@@ -16,10 +16,10 @@ const DIRECTORY_OPTIONS: [(&str, &str); 4] = [
 ];
 
 /// Each entry is a directory, joined with the beginning of the names that belong there.
-pub(super) struct EngineFiles(Vec<PathBuf>);
+pub(crate) struct EngineFiles(Vec<PathBuf>);
 
 impl EngineFiles {
-    pub(super) fn new(datadir: &Path, options: &ServerOptions) -> EngineFiles {
+    pub(crate) fn new(datadir: &Path, options: &ServerOptions) -> EngineFiles {
         let directory = |option: &str| datadir.join(options.value(option).unwrap_or_default());
         let tablespace = options.value("innodb_data_file_path").unwrap_or("ibdata1").split(';');
         let tablespace = tablespace.filter_map(|file| file.split(':').next());
@@ -34,19 +34,19 @@ impl EngineFiles {
         EngineFiles(places.filter(is_outside).collect())
     }
 
-    pub(super) fn directories(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn directories(&self) -> impl Iterator<Item = &Path> {
         self.0.iter().filter_map(|place| place.parent())
     }
 
     /// `None` for a file that belongs in the data directory.
-    pub(super) fn place_of(&self, name: &OsStr) -> Option<PathBuf> {
+    pub(crate) fn place_of(&self, name: &OsStr) -> Option<PathBuf> {
         let begins = |it: &OsStr| name.as_encoded_bytes().starts_with(it.as_encoded_bytes());
         let place = self.0.iter().find(|place| place.file_name().is_some_and(begins))?;
         Some(place.with_file_name(name))
     }
 
     /// Those that exist now.
-    pub(super) fn list(&self) -> Vec<PathBuf> {
+    pub(crate) fn list(&self) -> Vec<PathBuf> {
         let entries = self.directories().flat_map(fs::read_dir).flatten().flatten();
         let files = entries.filter_map(|it| self.place_of(&it.file_name()));
         let mut files = Vec::from_iter(files.filter(|file| file.is_file()));

@@ -4,18 +4,22 @@
 //! The replica looks for such statements in its own binary log. The finding is kept with the data,
 //! until a new copy replaces them.
 
+mod new_columns;
+
 use super::backup::memory_tables;
 use super::binlog::Statement;
+use super::binlog::listed_log;
 use super::history::Promotion;
-use super::new_columns::{Fill, NewColumns};
+use super::options::filters;
 use super::queries::identifier;
 use super::server_state::ServerState;
 use super::side_directory::SideDirectory;
-use super::{Server, filters, listed_log, server_report};
+use super::{Server, server_report};
 use crate::contract::deadline::Deadline;
 use crate::replicated::QueryError;
 use crate::replicated::markers::Marker;
 use crate::replicated::position::Position;
+use new_columns::{Fill, NewColumns};
 
 /// Why the data differ.
 const NOTE: &str = "crm-differs";
