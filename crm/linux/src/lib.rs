@@ -9,6 +9,7 @@ pub mod cgroup;
 pub mod child;
 pub mod deadline;
 pub mod distribution;
+pub mod durable;
 pub mod error_line;
 pub mod interactive_child;
 pub mod interfaces;

@@ -6,6 +6,7 @@
 //! - [`microseconds`] reads a length of time.
 //! - [`nearest`] says which known word was probably meant.
 //! - [`printable`] takes out what steers a terminal, on the way back to people.
+//! - [`shell_words`] splits a command line.
 //!
 //! Every reader of such a file begins here, so that the same file is understood, or refused with the same cause, by all.
 
@@ -19,6 +20,7 @@ mod lookalike;
 mod nearest;
 mod printable;
 mod read;
+pub mod shell_words;
 
 pub use decode::{LOST, Saved, decode, saved};
 pub use duration::{Spelling, microseconds};

@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use crm_text::shell_words;
+
+use super::untrusted_paths;
 use super::user::User;
-use super::{shell_words, untrusted_paths};
 use crate::contract::Failure;
 use crate::shared::syscall::Credentials;
 

@@ -19,7 +19,6 @@ pub(crate) mod reachability;
 pub(crate) mod ready_marker;
 pub(crate) mod record;
 pub(crate) mod server_identity;
-pub(crate) mod shell_words;
 pub(crate) mod stale_sockets;
 pub(crate) mod start;
 pub(crate) mod status;

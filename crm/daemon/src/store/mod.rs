@@ -5,12 +5,11 @@
 
 pub(crate) mod config_text;
 pub(crate) mod directories;
-mod disk;
 pub(crate) mod disk_counters;
-mod durable;
 mod format;
 pub(crate) mod init_cluster;
 pub(crate) mod revision_list;
+mod spare;
 pub(crate) mod state_lock;
 #[cfg(fuzzing)]
 pub(crate) use format::fuzzing;
@@ -19,9 +18,9 @@ pub(crate) mod peer_versions;
 mod tests;
 mod writer;
 
-pub(crate) use disk::{Disk, SystemDisk};
-pub use durable::replace_file;
-pub(crate) use durable::{Spare, make_directories, replace, replace_with_spare};
+pub use crm_linux::durable::replace_file;
+pub(crate) use crm_linux::durable::{Disk, SystemDisk, make_directories, replace};
+pub(crate) use spare::{Spare, replace_with_spare};
 pub(crate) use writer::StoreWriter;
 
 use crm_core::data::record::Stored;

@@ -218,7 +218,7 @@ mod tests {
             assert!(inbox.blocking_recv().is_some());
         }
         // Opening a FIFO without a reader blocks forever, like a hanging disk.
-        let spare = super::super::durable::spare_of(&store.file());
+        let spare = super::super::spare::spare_of(&store.file());
         std::fs::remove_file(&spare).expect("a spare file");
         nix::unistd::mkfifo(&spare, nix::sys::stat::Mode::S_IRWXU).expect("a pipe");
         writer.write(WriteId(3), Box::new(Stored::new(StoreId(1))));

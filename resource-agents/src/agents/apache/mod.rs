@@ -10,6 +10,7 @@ mod validate;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crm_text::shell_words;
 use nix::sys::signal::Signal;
 
 use crate::contract::deadline::Pause;
@@ -23,7 +24,7 @@ use crate::supervised::record::Record;
 use crate::supervised::server_identity::{
     ExclusiveData, KnownPath, arguments_of, option, program_of,
 };
-use crate::supervised::{Program, open_handles, shell_words, start, status, stop};
+use crate::supervised::{Program, open_handles, start, status, stop};
 
 pub(crate) struct Apache;
 

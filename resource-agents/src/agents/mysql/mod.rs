@@ -15,6 +15,8 @@ mod start;
 mod status;
 mod stop;
 
+use crm_text::shell_words;
+
 use crate::metadata::{ClaimKind, DRAIN, Kind, Listens, MetaData, PREPARE, Parameter, UNPREPARE};
 use crate::shared::preparation::Preparation;
 use std::path::PathBuf;
@@ -23,7 +25,6 @@ use crate::confinement::apparmor::Profile;
 use crate::contract::{Action, Agent, Call, Failure, Outcome, Parameters};
 use crate::replicated::actions;
 use crate::shared::child;
-use crate::supervised::shell_words;
 
 const MOVE_ACTIONS: [&str; 3] = [PREPARE, UNPREPARE, DRAIN];
 

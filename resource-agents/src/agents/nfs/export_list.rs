@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
 
+use crm_text::shell_words;
+
 use super::export_words;
 use crate::contract::{Failure, Outcome, Parameters};
-use crate::supervised::shell_words;
 
 /// As in `/etc/exports`. A later option overrides an earlier one.
 const DEFAULT_OPTIONS: &str = "ro,sync,no_subtree_check";

@@ -4,12 +4,13 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use crm_text::shell_words;
+
 use super::data::datadir;
 use super::replication::peers::{self, Peer};
 use super::replication::tls;
 use super::server::programs;
 use crate::contract::{Call, Failure, Outcome, Parameters};
-use crate::supervised::shell_words;
 use crate::supervised::user::User;
 
 #[derive(Debug)]

@@ -14,6 +14,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use crm_text::shell_words;
 use nix::sys::signal::Signal;
 use nix::unistd::geteuid;
 
@@ -23,7 +24,7 @@ use crate::metadata::{Kind, MetaData, Parameter};
 use crate::shared::child;
 use crate::shared::syscall;
 use crate::supervised::user::User;
-use crate::supervised::{Program, environment, shell_words, start, status, stop};
+use crate::supervised::{Program, environment, start, status, stop};
 
 pub(crate) struct Process;
 

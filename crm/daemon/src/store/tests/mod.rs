@@ -70,7 +70,7 @@ fn as1_a_record_that_grows_has_its_blocks_before_it_needs_them() {
         assert!(file.len() < 256 * 1024);
         assert_eq!(store.load(), Ok(Some(stored)));
     }
-    let spare = fs::metadata(durable::spare_of(&store.file())).expect("there");
+    let spare = fs::metadata(spare::spare_of(&store.file())).expect("there");
     assert!(spare.blocks() * 512 >= 1024 * 1024, "{} blocks", spare.blocks());
 }
 
@@ -78,7 +78,7 @@ fn as1_a_record_that_grows_has_its_blocks_before_it_needs_them() {
 fn a_spare_file_that_is_gone_or_no_file_is_made_anew() {
     let dir = TempDir::new();
     let store = StateFile::new(dir.path());
-    let (mut spare, path) = (Spare::default(), durable::spare_of(&store.file()));
+    let (mut spare, path) = (Spare::default(), spare::spare_of(&store.file()));
     let mut save = |writes| {
         let stored = Stored { writes, ..stored() };
         store.save(&stored, &mut spare).expect("saved");
@@ -120,7 +120,7 @@ fn a_replaced_file_keeps_its_mode_and_a_leftover_draft_is_replaced_too() {
     replace_file(&file, b"one", 0o600).expect("written");
     assert_eq!(mode(), 0o600);
     fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).expect("chmod");
-    fs::write(durable::temporary_of(&file), "left by a power cut").expect("write");
+    fs::write(crm_linux::durable::temporary_of(&file), "left by a power cut").expect("write");
     replace_file(&file, b"two", 0o600).expect("written");
     assert_eq!((fs::read(&file).expect("read").as_slice(), mode()), (b"two".as_slice(), 0o640));
     assert_eq!(fs::read_dir(dir.path()).expect("list").count(), 1);

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use crm_text::shell_words;
+
 use super::{ACTIONS, Server};
 use crate::agents::mysql::client::Account;
 use crate::agents::mysql::{Instance, MOVE_ACTIONS, SERVERS};
@@ -9,7 +11,6 @@ use crate::contract::{Agent, Call, Failure, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::replicated::actions;
 use crate::shared::child;
-use crate::supervised::shell_words;
 
 /// Each with its default on Debian, and that on other systems.
 const PARAMETERS: [(&str, &str, &str); 15] = [

@@ -2,7 +2,7 @@
 
 /// Splits at white space. `'...'` is literal. Within `"..."` a backslash escapes `"`, `\`, `$` and
 /// `` ` ``. Elsewhere it escapes any character.
-pub(crate) fn split(text: &str) -> Result<Vec<String>, String> {
+pub fn split(text: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut symbols = text.chars();

@@ -8,7 +8,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsE
 use std::path::Path;
 
 /// Each method is one step, so that a test can cut the power between any two.
-pub(crate) trait Disk: Clone {
+pub trait Disk: Clone {
     /// A file that is open for writing.
     type OpenFile;
 
@@ -38,7 +38,7 @@ pub(crate) trait Disk: Clone {
 
 /// The real file system.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SystemDisk;
+pub struct SystemDisk;
 
 impl Disk for SystemDisk {
     type OpenFile = File;
