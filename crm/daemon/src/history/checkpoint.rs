@@ -4,8 +4,9 @@
 use super::read;
 use crm_api::{OutageLog, StampedEvent};
 use crm_core::data::compat;
+use crm_linux::durable::replace_file;
 use serde::{Deserialize, Serialize};
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 const FILE: &str = "outages.json";
@@ -44,9 +45,5 @@ pub(super) fn advance(directory: &Path, until: u64) -> io::Result<()> {
     let entries = read::entries(directory, checkpoint.until);
     entries.take_while(|entry| entry.number <= until).for_each(|mut it| checkpoint.tell(&mut it));
     checkpoint.until = until;
-    let new = directory.join(FILE).with_extension("new");
-    let mut file = std::fs::File::create(&new)?;
-    file.write_all(&serde_json::to_vec(&checkpoint)?)?;
-    file.sync_data()?;
-    std::fs::rename(new, directory.join(FILE))
+    replace_file(&directory.join(FILE), &serde_json::to_vec(&checkpoint)?, 0o666)
 }

@@ -1,9 +1,11 @@
 //! The server scope (RFC 8881, 2.10.4), by which clients recognise the server. It is generated once
 //! and stored on the volume, so it is unique and the same on every node.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::Path;
+
+use crm_linux::durable::replace_file;
 
 use crate::contract::Failure;
 
@@ -34,12 +36,7 @@ fn parse(text: &str) -> Option<String> {
 fn generate(state: &Path) -> io::Result<String> {
     let random = fs::read_to_string("/proc/sys/kernel/random/uuid")?;
     let name = format!("crm-{}", random.trim_end());
-    let fresh = state.join(format!("{FILE}.new"));
-    let mut file = File::create(&fresh)?;
-    file.write_all(format!("{name}\n").as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&fresh, state.join(FILE))?;
-    File::open(state)?.sync_all()?;
+    replace_file(&state.join(FILE), format!("{name}\n").as_bytes(), 0o666)?;
     Ok(name)
 }
 

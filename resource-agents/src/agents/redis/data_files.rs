@@ -3,7 +3,7 @@
 //! The server's user controls these files, so callers work with that user's rights.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -155,8 +155,7 @@ impl DataFiles {
         if self.note(note).as_deref() == Some(text) {
             return Ok(());
         }
-        let mut file = File::create(self.note_file(note))?;
-        file.write_all(text.as_bytes()).and_then(|()| file.sync_all())
+        crm_linux::durable::replace_file(&self.note_file(note), text.as_bytes(), 0o666)
     }
 
     pub(super) fn clear_note(&self, note: Note) -> io::Result<()> {

@@ -135,8 +135,11 @@ pub(super) fn renew(server: &Server<'_>) -> Outcome {
         return Ok(());
     };
     server.with_files(|files| {
-        keep_in(OLD, server.call, files, &files.all())?;
-        remove(&files.all())?;
+        let all = files.all();
+        keep_in(OLD, server.call, files, &all)?;
+        remove(&all)?;
+        // The files must not return beside the note after a power cut.
+        all.iter().flat_map(|it| it.parent()).try_for_each(|it| fs::File::open(it)?.sync_all())?;
         files.set_note(RENEWED, request)
     })
 }

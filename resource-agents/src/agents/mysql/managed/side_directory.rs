@@ -3,9 +3,10 @@
 //! New copies are made in `.crm`, because the data directory is often a mount point. The notes are
 //! plain files beside it: a server that we did not start would take a directory for a database.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
+
+use crm_linux::durable::replace_file;
 
 use super::binlog::gtids::Gtids;
 use super::history::Promotion;
@@ -58,14 +59,8 @@ impl SideDirectory {
 
     /// Replaces a file, so that a power cut leaves the old or the new text.
     pub(super) fn store(&self, file: impl AsRef<Path>, text: &str) -> Outcome {
-        let (path, fresh) = (self.datadir.join(file), self.datadir.join("crm-note.new"));
-        self.work("write a note", || {
-            let mut file = File::create(&fresh)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&fresh, &path)?;
-            File::open(path.parent().unwrap_or(&self.datadir))?.sync_all()
-        })
+        let path = self.datadir.join(file);
+        self.work("write a note", || replace_file(&path, text.as_bytes(), 0o666))
     }
 
     /// The promotion that this copy follows, and its own GTIDs that need no further check.

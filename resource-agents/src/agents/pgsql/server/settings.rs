@@ -1,9 +1,8 @@
 //! The settings that differ between the nodes. `postgresql.auto.conf` wins over every other file, and is copied with the
 //! data, so they are written anew after each copy.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use nix::sys::signal::Signal;
@@ -121,16 +120,8 @@ pub(crate) fn store_as_owner(instance: &Instance, path: &Path, text: &str) -> Ou
         .map_err(|error| Failure::system(format!("cannot write {}", path.display()), &error))
 }
 
-/// Replaces the file atomically, and flushes it to disk.
 pub(crate) fn store(path: &Path, text: impl AsRef<[u8]>) -> io::Result<()> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".crm-new");
-    let mut options = File::options();
-    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&name)?;
-    file.write_all(text.as_ref())?;
-    file.sync_all()?;
-    fs::rename(&name, path)?;
-    File::open(path.parent().unwrap_or(Path::new("/")))?.sync_all()
+    crm_linux::durable::replace_file(path, text.as_ref(), 0o600)
 }
 
 /// Files where the server's user may write are touched with that user's rights only.
