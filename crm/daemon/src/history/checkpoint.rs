@@ -2,6 +2,7 @@
 //! month, which the history of a busy cluster does not hold.
 
 use super::read;
+use crate::log;
 use crm_api::{OutageLog, StampedEvent};
 use crm_core::data::compat;
 use crm_linux::durable::replace_file;
@@ -10,6 +11,7 @@ use std::io;
 use std::path::Path;
 
 const FILE: &str = "outages.json";
+const DAMAGED: &str = "outages.damaged";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Checkpoint {
@@ -20,11 +22,29 @@ pub(super) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// An empty one if there is none that can be read.
+    /// An empty one if there is none that can be read, which is logged.
     pub(super) fn load(directory: &Path) -> Checkpoint {
-        let bytes = std::fs::read(directory.join(FILE)).unwrap_or_default();
-        serde_json::from_slice(&bytes)
-            .unwrap_or(Checkpoint { until: 0, outages: OutageLog::new(1) })
+        Checkpoint::read(directory).unwrap_or_else(|error| {
+            warn(directory, &format!("cannot be read: {error}"));
+            Checkpoint::empty()
+        })
+    }
+
+    /// A damaged file is set aside, so that the next checkpoint does not overwrite it.
+    fn read(directory: &Path) -> io::Result<Checkpoint> {
+        let bytes = match std::fs::read(directory.join(FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Checkpoint::empty()),
+            bytes => bytes?,
+        };
+        serde_json::from_slice(&bytes).or_else(|error| {
+            std::fs::rename(directory.join(FILE), directory.join(DAMAGED))?;
+            warn(directory, &format!("is damaged, and was renamed to {DAMAGED}: {error}"));
+            Ok(Checkpoint::empty())
+        })
+    }
+
+    fn empty() -> Checkpoint {
+        Checkpoint { until: 0, outages: OutageLog::new(1) }
     }
 
     /// Takes the next stored entry, and upgrades it.
@@ -38,7 +58,7 @@ impl Checkpoint {
 
 /// Adds the entries up to `until` to the stored checkpoint, before some of them are discarded.
 pub(super) fn advance(directory: &Path, until: u64) -> io::Result<()> {
-    let mut checkpoint = Checkpoint::load(directory);
+    let mut checkpoint = Checkpoint::read(directory)?;
     if until <= checkpoint.until {
         return Ok(());
     }
@@ -46,4 +66,28 @@ pub(super) fn advance(directory: &Path, until: u64) -> io::Result<()> {
     entries.take_while(|entry| entry.number <= until).for_each(|mut it| checkpoint.tell(&mut it));
     checkpoint.until = until;
     replace_file(&directory.join(FILE), &serde_json::to_vec(&checkpoint)?, 0o666)
+}
+
+fn warn(directory: &Path, fault: &str) {
+    let file = directory.join(FILE);
+    let line = format_args!(
+        "{} {fault}; availability reaches back only as far as the events, unless you restore it",
+        file.display()
+    );
+    log::text(log::Target::Daemon, tracing::Level::WARN, line);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crm_test_support::TempDir;
+
+    #[test]
+    fn a_damaged_checkpoint_is_kept() {
+        let directory = TempDir::new();
+        std::fs::write(directory.join(FILE), "{half").expect("written");
+        advance(&directory, 7).expect("advanced");
+        assert_eq!(std::fs::read(directory.join(DAMAGED)).expect("kept"), b"{half");
+        assert_eq!(Checkpoint::load(&directory).until, 7);
+    }
 }
