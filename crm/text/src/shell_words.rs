@@ -2,48 +2,58 @@
 
 /// Splits at white space. `'...'` is literal. Within `"..."` a backslash escapes `"`, `\`, `$` and
 /// `` ` ``. Elsewhere it escapes any character.
+///
+/// # Errors
+/// What is wrong, without a full stop.
 pub fn split(text: &str) -> Result<Vec<String>, String> {
-    let mut words = Vec::new();
-    let mut word: Option<String> = None;
-    let mut symbols = text.chars();
+    match scan(text, true) {
+        _ if text.contains('\0') => Err("it contains a NUL byte".to_owned()),
+        (_, Some(fault)) => Err(fault.to_owned()),
+        (words, None) => Ok(words),
+    }
+}
+
+/// For finding the words in `text` again: backslashes stay, and an open quote ends with the text.
+#[must_use]
+pub fn as_written(text: &str) -> Vec<String> {
+    scan(text, false).0
+}
+
+/// The words, and what is left open at the end.
+fn scan(text: &str, has_escapes: bool) -> (Vec<String>, Option<&'static str>) {
+    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut symbols = text.chars().peekable();
     while let Some(symbol) = symbols.next() {
-        match symbol {
-            '\'' => {
-                let word = word.get_or_insert_default();
-                loop {
-                    match symbols.next() {
-                        Some('\'') => break,
-                        Some(inside) => word.push(inside),
-                        None => return Err("a single quote is not closed".to_owned()),
-                    }
-                }
+        let literal = match (symbol, quote) {
+            _ if quote == Some(symbol) => {
+                quote = None;
+                None
             }
-            '"' => {
-                let word = word.get_or_insert_default();
-                loop {
-                    match symbols.next() {
-                        Some('"') => break,
-                        Some('\\') => match symbols.next() {
-                            Some(saved @ ('"' | '\\' | '$' | '`')) => word.push(saved),
-                            Some(other) => word.extend(['\\', other]),
-                            None => return Err("a double quote is not closed".to_owned()),
-                        },
-                        Some(inside) => word.push(inside),
-                        None => return Err("a double quote is not closed".to_owned()),
-                    }
-                }
+            ('\'' | '"', None) => {
+                quote = Some(symbol);
+                None
             }
-            '\\' => match symbols.next() {
-                Some(saved) => word.get_or_insert_default().push(saved),
-                None => return Err("it ends with a backslash".to_owned()),
+            (space, None) if space.is_whitespace() => {
+                words.extend(word.take());
+                continue;
+            }
+            ('\\', None) if has_escapes => match symbols.next() {
+                None => return (words, Some("it ends with a backslash")),
+                escaped => escaped,
             },
-            space if space.is_whitespace() => words.extend(word.take()),
-            '\0' => return Err("it contains a NUL byte".to_owned()),
-            other => word.get_or_insert_default().push(other),
-        }
+            ('\\', Some('"')) if has_escapes => {
+                symbols.next_if(|next| "\"\\$`".contains(*next)).or(Some(symbol))
+            }
+            _ => Some(symbol),
+        };
+        word.get_or_insert_default().extend(literal);
     }
     words.extend(word);
-    Ok(words)
+    let fault = quote.map(|open| match open {
+        '"' => "a double quote is not closed",
+        _ => "a single quote is not closed",
+    });
+    (words, fault)
 }
 
 #[cfg(test)]
@@ -63,6 +73,11 @@ mod tests {
         ] {
             assert_eq!(split(text).expect(text), words, "{text}");
         }
+    }
+
+    #[test]
+    fn words_as_written_keep_backslashes_and_need_no_closing_quote() {
+        assert_eq!(as_written(r#"a\b "c\$" it's so"#), ["a\\b", "c\\$", "its so"]);
     }
 
     #[test]

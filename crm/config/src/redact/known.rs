@@ -194,20 +194,12 @@ fn password_argument<'a>(program: &str, word: &'a str, next: &'a str) -> Option<
     }
 }
 
-/// Splits at white space outside quotes, and removes the quotes.
+/// The words without their quotes, and without a `;` that ends a command.
 pub(super) fn shell_words(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
-    for letter in line.chars() {
-        match quote {
-            Some(open) if letter == open => quote = None,
-            None if matches!(letter, '"' | '\'') => quote = Some(letter),
-            None if letter.is_whitespace() => {
-                words.push(std::mem::take(&mut word).trim_end_matches(';').to_owned());
-            }
-            _ => word.push(letter),
-        }
+    let mut words = crm_text::shell_words::as_written(line);
+    for word in words.iter_mut().rev().skip(1) {
+        word.truncate(word.trim_end_matches(';').len());
     }
-    words.push(word);
     words.retain(|word| !word.is_empty());
     words
 }
