@@ -67,7 +67,7 @@ fn length(device: &FenceDevice, name: &str) -> Option<Span> {
     let Some((_, text)) = given else {
         return FenceTraits::of(device).default_wait(name).map(Span::secs);
     };
-    parse_duration(text.trim()).ok().map(|length| length.min(LONGEST))
+    parse_duration(text).ok().map(|length| length.min(LONGEST))
 }
 
 /// How long the agent sleeps before it sends a power-off.

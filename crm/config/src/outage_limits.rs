@@ -1,7 +1,7 @@
 //! `max_outage` of the groups. Only `crm verify` uses it, so it is not part of the core's model.
 
 use crate::diagnostic::Findings;
-use crate::duration::parse_relaxed;
+use crate::duration::parse_duration;
 use crate::keys::{group, top};
 use crate::yaml_tree::{Entry, Tree, Value};
 use crm_collections::SortedMap;
@@ -19,7 +19,7 @@ pub fn outage_limits(text: &str) -> SortedMap<GroupId, Span> {
 pub(crate) fn limits_in(tree: &Tree) -> SortedMap<GroupId, Span> {
     let groups = value_of(tree, top::GROUPS);
     let limit = |group: &Entry| match &value_of(&group.value, group::MAX_OUTAGE.name)?.value {
-        Value::Scalar(time) => Some((GroupId::new(&group.key), parse_relaxed(time).ok()?)),
+        Value::Scalar(time) => Some((GroupId::new(&group.key), parse_duration(time).ok()?)),
         _ => None,
     };
     groups.map(Tree::entries).unwrap_or_default().iter().filter_map(limit).collect()

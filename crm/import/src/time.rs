@@ -13,13 +13,16 @@ pub(crate) fn ours(text: &str) -> Result<String, String> {
     let end =
         text.find(|letter: char| !letter.is_ascii_digit() && letter != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
-    let unit = match unit.trim().to_lowercase().as_str() {
-        "usec" | "usecs" => "us".to_owned(),
-        "msec" | "msecs" => "ms".to_owned(),
-        "sec" | "secs" | "second" | "seconds" => "s".to_owned(),
-        "min" | "mins" | "minute" | "minutes" => "m".to_owned(),
-        "hr" | "hour" | "hours" => "h".to_owned(),
-        other => other.to_owned(),
+    let unit = unit.trim().to_lowercase();
+    let unit = match unit.as_str() {
+        "usec" | "usecs" => "us",
+        "msec" | "msecs" => "ms",
+        "sec" | "secs" | "second" | "seconds" => "s",
+        "min" | "mins" | "minute" | "minutes" => "m",
+        "hr" | "hour" | "hours" => "h",
+        // The other tools have no days, and would read the number in another unit.
+        "d" | "day" | "days" => return Err(format!("`{unit}` is not a unit")),
+        other => other,
     };
     let ours = format!("{number}{unit}");
     parse_duration(&ours).map(|_| ours)

@@ -1,56 +1,30 @@
-//! Lengths of time as people write them: `500ms`, `1.5s`, `10m`, and a bare `2`, which counts seconds.
+//! Lengths of time as people write them: `500ms`, `1.5s`, `2 minutes`, and a bare `2`, which
+//! counts seconds.
 
-/// Which spellings a reader takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Spelling {
-    /// `us`, `ms`, `s`, `m` and `h`, exact to the microsecond. Every version reads these in `cluster.yaml`.
-    Strict,
-    /// Also a space before the unit, days, and units as words: `1 s`, `1sec`, `2 minutes`. As exact as `Strict`.
-    Relaxed,
-    /// Also what people give to OCF agents: `5 sec`, `2min`, `1d`, `.5`. Parts of a microsecond are dropped.
-    Ocf,
-}
-
-/// Reads a length of time, in microseconds.
+/// Reads a length of time. Parts of a microsecond are dropped.
 ///
 /// # Errors
-/// What is wrong, without a full stop: not a number, an unknown unit, too exact, too long.
-pub fn microseconds(text: &str, spelling: Spelling) -> Result<u64, String> {
-    let ocf = spelling == Spelling::Ocf;
-    let text = if ocf { text.trim() } else { text };
+/// What is wrong, without a full stop: not a number, an unknown unit, too long.
+pub fn microseconds(text: &str) -> Result<u64, String> {
+    let text = text.trim();
     let digits_end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(digits_end);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let no_digit = whole.is_empty() && fraction.is_empty();
-    let bare_point = number.starts_with('.') || number.ends_with('.');
-    if no_digit || fraction.contains('.') || bare_point && !ocf {
+    if whole.is_empty() && fraction.is_empty() || fraction.contains('.') {
         return Err("it does not start with a number".to_owned());
     }
-    let (loose, words) = (spelling != Spelling::Strict, spelling == Spelling::Relaxed);
-    let unit = if loose { unit.trim() } else { unit };
-    let scale: u64 = match (unit, loose) {
-        ("us", _) | ("usec", true) => 1,
-        ("ms", _) | ("msec", true) => 1_000,
-        ("" | "s", _) | ("sec", true) => 1_000_000,
-        ("m", _) | ("min", true) => 60_000_000,
-        ("h", _) | ("hr", true) => 3_600_000_000,
-        ("d", true) => 86_400_000_000,
-        ("millisecond" | "milliseconds", _) if words => 1_000,
-        ("secs" | "second" | "seconds", _) if words => 1_000_000,
-        ("mins" | "minute" | "minutes", _) if words => 60_000_000,
-        ("hrs" | "hour" | "hours", _) if words => 3_600_000_000,
-        ("day" | "days", _) if words => 86_400_000_000,
-        _ => return Err(format!("`{unit}` is not a unit")),
+    let scale: u64 = match unit.trim() {
+        "us" | "usec" => 1,
+        "ms" | "msec" | "millisecond" | "milliseconds" => 1_000,
+        "" | "s" | "sec" | "secs" | "second" | "seconds" => 1_000_000,
+        "m" | "min" | "mins" | "minute" | "minutes" => 60_000_000,
+        "h" | "hr" | "hrs" | "hour" | "hours" => 3_600_000_000,
+        "d" | "day" | "days" => 86_400_000_000,
+        unit => return Err(format!("`{unit}` is not a unit")),
     };
     // Long multiplication from the last digit: each step drops one place below the microsecond.
-    let mut part = 0;
-    for digit in fraction.bytes().rev() {
-        part += u64::from(digit - b'0') * scale;
-        if !part.is_multiple_of(10) && !ocf {
-            return Err("it is more exact than a microsecond".to_owned());
-        }
-        part /= 10;
-    }
+    let digits = fraction.bytes().rev().map(|digit| u64::from(digit - b'0'));
+    let part = digits.fold(0, |part, digit| (part + digit * scale) / 10);
     let whole = if whole.is_empty() { Some(0) } else { whole.parse::<u64>().ok() };
     whole
         .and_then(|whole| whole.checked_mul(scale)?.checked_add(part))
@@ -62,16 +36,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_agents_take_the_loose_spellings() {
+    fn every_spelling_is_read_exactly() {
         for (text, micros) in [
-            (" 5 sec", 5_000_000),
-            (".5", 500_000),
+            ("7us", 7),
+            ("0.1ms", 100),
             ("2.ms", 2_000),
-            ("0.5d", 43_200_000_000),
+            ("0.25", 250_000),
+            (".5", 500_000),
             ("0.3333333", 333_333),
+            (" 5 sec", 5_000_000),
+            ("2 minutes", 120_000_000),
+            ("1.50h", 5_400_000_000),
+            ("0.5d", 43_200_000_000),
         ] {
-            assert_eq!(microseconds(text, Spelling::Ocf), Ok(micros), "{text}");
-            assert!(microseconds(text, Spelling::Strict).is_err(), "{text}");
+            assert_eq!(microseconds(text), Ok(micros), "{text}");
+        }
+    }
+
+    #[test]
+    fn other_texts_are_refused() {
+        let too_long = ["99999999999999999999", "99999999999999999h"];
+        for text in ["", ".", "s", "-1s", "1..5s", "1e3", "1_000", "1m30s"].iter().chain(&too_long)
+        {
+            assert!(microseconds(text).is_err(), "{text}");
         }
     }
 }

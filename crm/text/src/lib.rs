@@ -23,7 +23,7 @@ mod read;
 pub mod shell_words;
 
 pub use decode::{LOST, Saved, decode, saved};
-pub use duration::{Spelling, microseconds};
+pub use duration::microseconds;
 pub use host_names::called;
 pub use lookalike::{Lookalike, find_lookalike, lookalike};
 pub use nearest::nearest;

@@ -1,6 +1,6 @@
 //! The one parser of all options that take a length of time.
 
-use crm_text::{Spelling, microseconds};
+use crm_text::microseconds;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -8,9 +8,7 @@ use std::time::Duration;
 
 /// The forms of cluster.yaml and of agents' parameters.
 pub(super) fn time(text: &str) -> Result<Duration, String> {
-    let micros =
-        microseconds(text, Spelling::Ocf).or_else(|_| microseconds(text, Spelling::Relaxed));
-    micros.map(Duration::from_micros).map_err(|reason| {
+    microseconds(text).map(Duration::from_micros).map_err(|reason| {
         format!("expected a time such as 90 (seconds), 500ms, 1.5s, 10m, 2h or 3d: {reason}")
     })
 }

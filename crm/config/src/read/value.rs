@@ -1,7 +1,7 @@
 //! Single values: names, numbers, times, addresses, and lists of them.
 
 use super::{Reader, Section};
-use crate::duration::{parse_duration, parse_relaxed};
+use crate::duration::parse_duration;
 use crate::keys::{Key, ListKey};
 use crate::yaml_tree::{Entry, TextRange, Tree, Value, shorten};
 use crm_collections::SortedSet;
@@ -84,13 +84,8 @@ impl Reader<'_> {
         const EXPECTED: &str = "a time such as `500ms`, `2s`, `1.5s`, `10m` or `1h`";
         let what = format!("`{}`", entry.key);
         let text = self.text(&entry.value, &what, EXPECTED)?;
-        match parse_relaxed(text) {
-            Ok(span) => {
-                if parse_duration(text).is_err() {
-                    self.findings.relaxed_spelling(text);
-                }
-                Some(span)
-            }
+        match parse_duration(text) {
+            Ok(span) => Some(span),
             Err(reason) => {
                 self.findings
                     .error(
