@@ -7,16 +7,7 @@ use ureq::http::Uri;
 /// The value of the header for basic authentication.
 pub(crate) fn basic(url: &Uri) -> Option<String> {
     let (login, _) = url.authority()?.as_str().rsplit_once('@')?;
-    let mut parts = login.split('%');
-    let mut bytes = Vec::from(parts.next()?);
-    for part in parts {
-        let escape = part.split_at_checked(2).filter(|(hex, _)| !hex.starts_with('+'));
-        let decoded =
-            escape.and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest)));
-        let (byte, rest) = decoded.unwrap_or((b'%', part));
-        bytes.push(byte);
-        bytes.extend(rest.bytes());
-    }
+    let mut bytes = Vec::from_iter(percent_encoding::percent_decode_str(login));
     bytes.extend((!login.contains(':')).then_some(b':'));
     Some(format!("Basic {}", Base64::encode_string(&bytes)))
 }

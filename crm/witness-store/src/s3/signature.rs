@@ -1,6 +1,7 @@
 //! AWS Signature Version 4 for a request without a query. The crates that offer it bring a second library of cryptography.
 
 use super::credentials::Credentials;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use ring::{digest, hmac};
 use zeroize::Zeroizing;
 
@@ -47,19 +48,9 @@ impl Request<'_> {
 
 /// The path of a URL with all but the unreserved characters escaped, exactly once.
 pub(super) fn canonical_path(path: &str) -> String {
-    let (mut canonical, mut at) = (String::new(), 0);
-    while let Some(&first) = path.as_bytes().get(at) {
-        let digits = path.get(at + 1..at + 3).filter(|_| first == b'%');
-        let escaped = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        at += if escaped.is_some() { 3 } else { 1 };
-        match escaped.unwrap_or(first) {
-            byte if byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) => {
-                canonical.push(char::from(byte));
-            }
-            byte => canonical.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    canonical
+    const ESCAPED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+    percent_encode(&Vec::from_iter(percent_decode_str(path)), ESCAPED).to_string()
 }
 
 pub(super) fn sha256_hex(bytes: &[u8]) -> String {
