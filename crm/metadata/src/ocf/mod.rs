@@ -2,4 +2,3 @@
 
 pub(crate) mod read;
 mod write;
-mod xml_parser;

@@ -1,11 +1,11 @@
 //! The meta-data of an OCF agent, read into the same type as our own.
 
-use super::xml_parser::{Event, Parser};
 use crate::{ActionSpec, Kind, MetaData, Parameter};
+use roxmltree::{Document, Node, ParsingOptions};
 
 /// Parses an OCF agent's `meta-data`, or a fence agent's `metadata`, which is nearly the same.
 ///
-/// The parser is lenient: unknown tags are skipped, order does not matter, and the first
+/// Unknown tags are skipped, order does not matter, and the first
 /// description wins (agents put English first). `monitor` becomes `status`, and `validate-all`
 /// becomes `validate`.
 ///
@@ -15,154 +15,94 @@ pub fn parse_meta_data(text: &str) -> Result<MetaData, String> {
     if text.len() > LONGEST {
         return Err(format!("{} bytes of meta-data are more than {LONGEST}", text.len()));
     }
-    let mut reader = Reader::default();
-    let mut parser = Parser::new(text);
-    while let Some(event) = parser.event()? {
-        match event {
-            Event::Open { name, attributes, closed } => {
-                reader.open(name, &attributes);
-                if closed {
-                    reader.close(name);
-                }
-            }
-            Event::Close(name) => reader.close(name),
-            Event::Text(text) => reader.text.push_str(&text),
-        }
-    }
-    reader.finish()
-}
+    let options = ParsingOptions { allow_dtd: true, ..ParsingOptions::default() };
+    let document = Document::parse_with_options(text.trim_start(), options)
+        .map_err(|error| format!("invalid XML: {error}"))?;
+    let agent = document.root_element();
+    let name = agent.attribute("name").filter(|_| agent.has_tag_name("resource-agent"));
+    let name = name.ok_or("the XML has no <resource-agent name=\"...\">")?;
 
-#[derive(Default)]
-struct Reader {
-    meta: Option<MetaData>,
-    parameter: Option<Parameter>,
-    /// The parameter's `<shortdesc>` and `<longdesc>`.
-    short: String,
-    long: String,
-    text: String,
-}
-
-impl Reader {
-    fn open(&mut self, tag: &str, attributes: &[(&str, String)]) {
-        let value = |name: &str| {
-            attributes.iter().find(|(key, _)| *key == name).map(|(_, value)| value.as_str())
-        };
-        let flag = |name: &str| matches!(value(name), Some("1" | "true" | "yes"));
-        self.text.clear();
-        match tag {
-            "resource-agent" => {
-                self.meta = value("name").map(|name| MetaData {
-                    name: name.to_owned(),
-                    version: value("version").unwrap_or_default().to_owned(),
-                    // Fence agents put it in an attribute.
-                    short_description: value("shortdesc").unwrap_or_default().to_owned(),
-                    ..MetaData::default()
-                });
-            }
-            "parameter" => {
-                self.short.clear();
-                self.long.clear();
-                self.parameter = value("name").map(|name| {
-                    let mut parameter = Parameter::new(name, Kind::String, "");
-                    parameter.required = flag("required");
-                    // Agents use OCF 1.0's `unique` for parameters that identify a resource together, such as
-                    // `sid` and `listener`.
-                    let group = value("unique-group").filter(|group| !group.is_empty());
-                    let group = group.or(flag("unique").then_some("unique"));
-                    parameter.unique = group.is_some();
-                    parameter.unique_group = group.map(str::to_owned);
-                    parameter.replaces =
-                        value("obsoletes").filter(|old| !old.is_empty()).map(str::to_owned);
-                    parameter.deprecated = flag("deprecated");
-                    parameter
-                });
-                if let (Some(meta), true) = (&mut self.meta, flag("primary")) {
-                    meta.primary = value("name").map(str::to_owned);
+    // Fence agents put it in an attribute.
+    let short = nonempty(agent, "shortdesc").or_else(|| description(agent, "shortdesc"));
+    let mut meta = MetaData {
+        name: name.to_owned(),
+        version: agent.attribute("version").unwrap_or_default().to_owned(),
+        short_description: short.unwrap_or_default(),
+        long_description: description(agent, "longdesc").unwrap_or_default(),
+        ..MetaData::default()
+    };
+    for node in agent.descendants() {
+        match (node.tag_name().name(), node.attribute("name")) {
+            ("parameter", Some(name)) if meta.parameter(name).is_none() => {
+                meta.parameters.push(parameter(node, name));
+                if flag(node, "primary") {
+                    meta.primary = Some(name.to_owned());
                 }
             }
-            "content" => {
-                if let Some(parameter) = &mut self.parameter {
-                    parameter.kind = kind(value("type").unwrap_or_default());
-                    parameter.default =
-                        value("default").filter(|text| !text.is_empty()).map(str::to_owned);
-                }
-            }
-            "option" => {
-                if let (Some(parameter), Some(value)) = (&mut self.parameter, value("value")) {
-                    parameter.values.push(value.to_owned());
-                }
-            }
-            "action" => {
-                if let (Some(meta), Some(name)) = (&mut self.meta, value("name")) {
-                    // A fence agent's `monitor` checks the device, and its `status` a machine's
-                    // power.
-                    let fences = meta.name.starts_with("fence_");
-                    let name = match name {
-                        "monitor" if !fences => "status",
-                        "validate-all" if !fences => "validate",
-                        other => other,
-                    };
-                    let milliseconds = |name| value(name).and_then(milliseconds);
-                    let action = ActionSpec {
-                        name: name.to_owned(),
-                        timeout_ms: milliseconds("timeout"),
-                        interval_ms: milliseconds("interval").filter(|ms| *ms > 0),
-                    };
-                    meta.roles |= name == "promote";
-                    // Agents often list one `monitor` per role, and `status` too. Merge them.
-                    match meta.actions.iter_mut().find(|known| known.name == action.name) {
-                        None => meta.actions.push(action),
-                        Some(known) => {
-                            known.timeout_ms = known.timeout_ms.max(action.timeout_ms);
-                            known.interval_ms = known.interval_ms.or(action.interval_ms);
-                        }
-                    }
-                }
-            }
+            ("action", Some(name)) => add_action(&mut meta, node, name),
             _ => {}
         }
     }
+    Ok(meta)
+}
 
-    fn close(&mut self, tag: &str) {
-        let text = tidy(&self.text);
-        self.text.clear();
-        let inside = self.parameter.is_some();
-        match tag {
-            "shortdesc" if inside => first(&mut self.short, text),
-            "longdesc" if inside => first(&mut self.long, text),
-            "shortdesc" => {
-                if let Some(meta) = &mut self.meta {
-                    first(&mut meta.short_description, text);
-                }
-            }
-            "longdesc" => {
-                if let Some(meta) = &mut self.meta {
-                    first(&mut meta.long_description, text);
-                }
-            }
-            "parameter" => {
-                if let (Some(meta), Some(mut parameter)) = (&mut self.meta, self.parameter.take()) {
-                    let long = std::mem::take(&mut self.long);
-                    let short = std::mem::take(&mut self.short);
-                    parameter.description = if long.is_empty() { short } else { long };
-                    if meta.parameter(&parameter.name).is_none() {
-                        meta.parameters.push(parameter);
-                    }
-                }
-            }
-            _ => {}
+fn parameter(node: Node<'_, '_>, name: &str) -> Parameter {
+    let text = description(node, "longdesc").or_else(|| description(node, "shortdesc"));
+    let mut parameter = Parameter::new(name, Kind::String, &text.unwrap_or_default());
+    parameter.required = flag(node, "required");
+    // Agents use OCF 1.0's `unique` for parameters that identify a resource together, such as
+    // `sid` and `listener`.
+    parameter.unique_group =
+        nonempty(node, "unique-group").or(flag(node, "unique").then(|| "unique".to_owned()));
+    parameter.unique = parameter.unique_group.is_some();
+    parameter.replaces = nonempty(node, "obsoletes");
+    parameter.deprecated = flag(node, "deprecated");
+    for part in node.descendants() {
+        if part.has_tag_name("content") {
+            parameter.kind = kind(part.attribute("type").unwrap_or_default());
+            parameter.default = nonempty(part, "default");
+        } else if part.has_tag_name("option") {
+            parameter.values.extend(part.attribute("value").map(str::to_owned));
         }
     }
+    parameter
+}
 
-    fn finish(self) -> Result<MetaData, String> {
-        self.meta.ok_or_else(|| "the XML has no <resource-agent name=\"...\">".to_owned())
+fn add_action(meta: &mut MetaData, node: Node<'_, '_>, name: &str) {
+    // A fence agent's `monitor` checks the device, and its `status` a machine's power.
+    let fences = meta.name.starts_with("fence_");
+    let name = match name {
+        "monitor" if !fences => "status",
+        "validate-all" if !fences => "validate",
+        other => other,
+    };
+    let timeout_ms = node.attribute("timeout").and_then(milliseconds);
+    let interval_ms = node.attribute("interval").and_then(milliseconds).filter(|ms| *ms > 0);
+    meta.roles |= name == "promote";
+    // Agents often list one `monitor` per role, and `status` too. Merge them.
+    match meta.actions.iter_mut().find(|known| known.name == name) {
+        None => meta.actions.push(ActionSpec { name: name.to_owned(), timeout_ms, interval_ms }),
+        Some(known) => {
+            known.timeout_ms = known.timeout_ms.max(timeout_ms);
+            known.interval_ms = known.interval_ms.or(interval_ms);
+        }
     }
 }
 
-fn first(place: &mut String, text: String) {
-    if place.is_empty() {
-        *place = text;
-    }
+/// The first text with this tag.
+fn description(node: Node<'_, '_>, tag: &str) -> Option<String> {
+    node.children().filter(|it| it.has_tag_name(tag)).find_map(|found| {
+        let parts = found.descendants().filter(Node::is_text).filter_map(|it| it.text());
+        Some(String::from_iter(parts).trim().to_owned()).filter(|it| !it.is_empty())
+    })
+}
+
+fn nonempty(node: Node<'_, '_>, attribute: &str) -> Option<String> {
+    node.attribute(attribute).filter(|it| !it.is_empty()).map(str::to_owned)
+}
+
+fn flag(node: Node<'_, '_>, attribute: &str) -> bool {
+    matches!(node.attribute(attribute), Some("1" | "true" | "yes"))
 }
 
 fn kind(word: &str) -> Kind {
@@ -177,11 +117,6 @@ fn kind(word: &str) -> Kind {
 
 fn milliseconds(text: &str) -> Option<u64> {
     crate::parse_duration(text).ok().and_then(|span| u64::try_from(span.as_millis()).ok())
-}
-
-/// Without the blank lines at both ends.
-fn tidy(text: &str) -> String {
-    text.trim().to_owned()
 }
 
 const LONGEST: usize = 1024 * 1024;
@@ -271,5 +206,7 @@ mod tests {
     fn text_without_an_agent_is_an_error() {
         assert!(parse_meta_data("<html></html>").unwrap_err().contains("resource-agent"));
         assert!(parse_meta_data("not xml").is_err());
+        assert!(parse_meta_data(&"<a>".repeat(300_000)).is_err());
+        assert!(parse_meta_data("<a>this & that</a>").unwrap_err().contains("1:9"));
     }
 }
