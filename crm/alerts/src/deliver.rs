@@ -92,8 +92,8 @@ fn value_or_file(text: &str) -> Result<String, String> {
     if !text.starts_with('/') {
         return Ok(text.to_owned());
     }
-    let content = std::fs::read_to_string(text).map_err(|error| format!("{text}: {error}"))?;
-    Ok(content.trim().to_owned())
+    let bytes = crm_text::read_bounded(text).map_err(|error| format!("{text}: {error}"))?;
+    Ok(crm_text::decode(&bytes).trim().to_owned())
 }
 
 fn headers(headers: &HookHeaders) -> Result<Vec<(String, String)>, String> {

@@ -11,6 +11,18 @@ pub(crate) struct Cause {
     pub(crate) help: String,
 }
 
+/// Refuses a text in which the parser and the line-based readers would see different things.
+/// Returns whether reading can continue.
+pub(crate) fn check_encoding(text: &str, findings: &mut Findings) -> bool {
+    let (at, what) = match (text.find('\0'), text.find('\r')) {
+        (Some(at), _) => (at, "the file has a zero byte, as UTF-16 without a byte-order mark has"),
+        (_, Some(at)) if !text.contains('\n') => (at, "the lines end in carriage returns"),
+        _ => return true,
+    };
+    findings.new_error(at..at + 1, what).help("save the file as UTF-8, with Unix line endings");
+    !findings.has_errors()
+}
+
 /// Searches the error's line and the one before it: the parser reports a missing space after a colon only on the next line.
 pub(crate) fn cause(text: &str, error: usize) -> Option<Cause> {
     let end = text.get(error..)?.find('\n').map_or(text.len(), |end| error + end);

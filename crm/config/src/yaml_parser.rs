@@ -32,6 +32,9 @@ pub(crate) fn read(text: &str, findings: &mut Findings) -> Option<Tree> {
             .help("a cluster of 32 nodes needs a fraction of this; is it the right file?");
         return None;
     }
+    if !invisible_characters::check_encoding(text, findings) {
+        return None;
+    }
     let text = yaml_mistakes::without_final_marker(text, findings);
     match parse(text, DuplicateKeyPolicy::Error) {
         Ok(tree) => {
@@ -305,6 +308,15 @@ mod tests {
                 ("hex", "0x1F", "0x1F"),
             ]
         );
+    }
+
+    #[test]
+    fn unmarked_utf16_and_bare_carriage_returns_are_named() {
+        for (text, cause) in [("#\0\n\0a\0", "UTF-16"), ("a: 1\rb: 2\r", "carriage returns")] {
+            let mut findings = Findings::new("test", text);
+            assert!(read(text, &mut findings).is_none(), "{text:?}");
+            assert!(findings.finish()[0].one_line().contains(cause), "{text:?}");
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Files that people edit: from bytes to text, and what is wrong with a word that looks right.
 //!
 //! - [`called`] matches the different forms of a host name.
-//! - [`decode`] undoes what editors, Windows and old systems do to a file without being asked.
+//! - [`decode`] turns a file into text, and [`password`] into a password.
 //! - [`lookalike`] names a character that is not the one it looks like.
 //! - [`microseconds`] reads a length of time.
 //! - [`nearest`] says which known word was probably meant.
@@ -22,7 +22,7 @@ mod printable;
 mod read;
 pub mod shell_words;
 
-pub use decode::{LOST, Saved, decode, saved};
+pub use decode::{LOST, decode, password};
 pub use duration::microseconds;
 pub use host_names::called;
 pub use lookalike::{Lookalike, find_lookalike, lookalike};

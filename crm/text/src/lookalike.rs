@@ -72,7 +72,7 @@ pub fn lookalike(character: char) -> Option<Lookalike> {
         '…' => ("a typographic ellipsis", "type ... instead"),
         '：' => ("a wide colon", "type : instead"),
         '；' | '\u{37e}' => ("a semicolon of another alphabet", "type ; instead"),
-        '\0' => ("a zero byte", "this is no text file"),
+        '\0' => ("a zero byte", "save the file as UTF-8; UTF-16 needs a byte-order mark"),
         '\t' | '\n' | '\r' => return None,
         other if other.is_control() => ("a control character", "remove it: nothing is seen of it"),
         _ => return None,

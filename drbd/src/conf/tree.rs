@@ -3,8 +3,6 @@
 use crm_collections::SortedSet;
 use std::fmt;
 
-use crm_text::Saved;
-
 use super::finding::{Finding, Harm, Place, Severity, SyntaxError};
 use super::lex::{Lexer, Token, Word};
 use crate::clip;
@@ -95,7 +93,7 @@ impl Reader<'_> {
         if self.seen.len() > MOST_FILES || depth > DEEPEST {
             return Err(parser.lexer.error("too many files, or includes are nested too deeply"));
         }
-        self.saved(crm_text::saved(bytes), &parser.lexer.place);
+        self.check_encoding(bytes, &parser.lexer.place);
         while let Some(item) = parser.item()? {
             match item {
                 Item::Statement(statement) if statement.keyword == "include" => {
@@ -107,14 +105,18 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn saved(&mut self, how: Saved, place: &Place) {
-        let what = match how {
-            Saved::Plain => return,
-            Saved::Marked => "the file begins with a byte-order mark, so drbdadm refuses it",
-            Saved::Utf16 => "the file is UTF-16, so drbdadm refuses it",
-            Saved::Returns => {
-                "the lines end in carriage returns, so drbdadm reads the file as a single line, and everything after the first `#` as a comment"
+    fn check_encoding(&mut self, bytes: &[u8], place: &Place) {
+        let what = match bytes {
+            [0xEF, 0xBB, 0xBF, ..] => {
+                "the file begins with a byte-order mark, so drbdadm refuses it"
             }
+            [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] => "the file is UTF-16, so drbdadm refuses it",
+            _ if bytes.contains(&0) => "the file has zero bytes, as UTF-16 has",
+            _ if bytes.contains(&b'\r') && !bytes.contains(&b'\n') => {
+                "the lines end in carriage returns, so drbdadm reads the file as a single line, \
+                 and everything after the first `#` as a comment"
+            }
+            _ => return,
         };
         self.tree.faults.push(Finding {
             severity: Severity::Error,

@@ -144,13 +144,12 @@ pub(crate) fn create_parent(file: &Path, owner: &Credentials) -> Outcome {
 }
 
 /// The first line of a `password_file`.
-pub(crate) fn read_password(file: &Path) -> Result<Vec<u8>, Failure> {
-    let mut password = untrusted_paths::read(file, MAX_PASSWORD_BYTES, None).map_err(|error| {
+pub(crate) fn read_password(file: &Path) -> Result<String, Failure> {
+    let bytes = untrusted_paths::read(file, MAX_PASSWORD_BYTES, None).map_err(|error| {
         Failure::installed(format!("cannot read `password_file`, {}: {error}", file.display()))
     })?;
-    let end = password.iter().position(|byte| matches!(byte, b'\r' | b'\n'));
-    password.truncate(end.unwrap_or(password.len()));
-    Ok(password)
+    crm_text::password(&bytes)
+        .map_err(|fault| Failure::installed(format!("{} {fault}", file.display())))
 }
 
 pub(crate) fn unix_time() -> Duration {

@@ -70,6 +70,11 @@ fn parse(text: &str) -> Result<Vec<(String, String)>, (usize, String)> {
     let mut all = Vec::new();
     for (at, line) in text.lines().enumerate() {
         let line = line.trim();
+        if line.contains(['\0', '\r']) {
+            let fault = "a zero byte or a carriage return; save the file as UTF-8, with \
+                Unix line endings";
+            return Err((at + 1, fault.to_owned()));
+        }
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
         }

@@ -277,15 +277,7 @@ fn password(path: &Path) -> Result<String, String> {
     }
     let mut bytes = Vec::new();
     file.take(PASSWORD_BYTES_MAX).read_to_end(&mut bytes).map_err(failed)?;
-    let text = crm_text::decode(&bytes);
-    let password = text.lines().next().unwrap_or_default();
-    if password.contains(crm_text::LOST) {
-        return Err(format!(
-            "{} has a character that is not UTF-8 in its first line; save it as UTF-8",
-            path.display()
-        ));
-    }
-    Ok(password.to_owned())
+    crm_text::password(&bytes).map_err(|fault| format!("{} {fault}", path.display()))
 }
 
 fn input(parameters: &SortedMap<String, String>, action: &str) -> Vec<u8> {

@@ -42,7 +42,11 @@ fn read(path: &Path) -> Result<Zeroizing<String>, String> {
         .take(FILE_BYTES_MAX)
         .read_to_end(&mut bytes)
         .map_err(|error| format!("{name} cannot be read: {error}"))?;
-    Ok(Zeroizing::new(crm_text::decode(&bytes)))
+    // The keys in force are stored nowhere else, so the file must open however it was saved. They
+    // are ASCII, which UTF-16 only pads with zero bytes.
+    let mut text = Zeroizing::new(crm_text::decode(&bytes));
+    text.retain(|it| !matches!(it, '\0' | '\u{feff}'));
+    Ok(if text.contains('\n') { text } else { Zeroizing::new(text.replace('\r', "\n")) })
 }
 
 /// Loads the nodes' keys and, if that file exists, the witness key. A bad witness key only costs
@@ -193,6 +197,21 @@ mod tests {
             write(&path, mode);
             let error = load(&path).expect_err("refused");
             assert!(error.contains("authkeys") && error.contains(&format!("{mode:o}")), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_key_file_opens_however_it_was_saved() {
+        let dir = TempDir::new();
+        let path = dir.path().join("authkeys");
+        write(&path, 0o600);
+        let text = fs::read_to_string(&path).expect("read");
+        let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_be_bytes));
+        for saved in
+            [utf16, text.replace('\n', "\r").into(), format!("\u{feff}\u{feff}{text}").into()]
+        {
+            fs::write(&path, saved).expect("write");
+            assert_eq!(*read(&path).expect("read"), text);
         }
     }
 

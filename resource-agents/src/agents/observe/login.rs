@@ -38,10 +38,11 @@ impl Login {
         let Some((name, file)) = Login::account(parameters)? else { return Ok(None) };
         let bytes = untrusted_paths::read(Path::new(file), MAX_FILE_SIZE, Some(&user.credentials))
             .map_err(|error| Failure::system(format!("cannot read {file}"), &error))?;
-        let password = crm_text::decode(&bytes).trim_end_matches(['\r', '\n']).to_owned();
+        let password = crm_text::password(&bytes)
+            .map_err(|fault| Failure::configured(format!("{file} {fault}")))?;
         if password.is_empty() || password.contains(|c: char| c == '"' || c.is_control()) {
             return Err(Failure::configured(format!(
-                "{file} must contain the password of {name} on one line, without double quotes"
+                "{file} must have the password of {name} in its first line, without double quotes"
             )));
         }
         Ok(Some(Login { name: name.to_owned(), password }))

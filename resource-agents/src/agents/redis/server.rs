@@ -124,7 +124,7 @@ impl<'a> Server<'a> {
     pub(super) fn connect(&self, deadline: Deadline) -> Result<(Client<'_>, Fields), QueryError> {
         let mut client = Client::connect(&self.address()?, &self.config, deadline)?;
         let configured = match &self.instance.password_file {
-            Some(file) => read_password(file).ok(),
+            Some(file) => read_password(file).ok().map(String::into_bytes),
             None => self.config.value("requirepass"),
         };
 

@@ -76,10 +76,10 @@ pub(crate) struct Server<'a> {
 impl<'a> Server<'a> {
     pub(super) fn new(call: &'a Call, instance: Instance) -> Server<'a> {
         let path = |name: &str| call.parameters.text(name).map(PathBuf::from);
-        let password = path("password_file").map_or(Ok(Vec::new()), |file| read_password(&file));
+        let password = path("password_file").map_or(Ok(String::new()), |file| read_password(&file));
         let replicator = password.map(|password| Account {
             user: call.parameters.text("replicator").unwrap_or_default().to_owned(),
-            password: String::from_utf8_lossy(&password).into_owned(),
+            password,
         });
         let tls = [("ca", "sslrootcert"), ("cert", "sslcert"), ("key", "sslkey")];
         let tls =
