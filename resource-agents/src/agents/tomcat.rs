@@ -2,17 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use nix::sys::signal::Signal;
-
 use crate::agents::filesystem::check_on_mount;
 use crate::contract::{Action, Agent, Call, Context, Failure, Outcome, Parameters};
 use crate::metadata::{ClaimKind, Kind, MetaData, Parameter};
 use crate::shared::child;
 use crate::supervised::http_probe::{self, Page};
 use crate::supervised::server_identity::{
-    ExclusiveData, KnownPath, arguments_of, option, program_of,
+    ExclusiveData, KnownPath, arguments_of, option, program_of, stop_all,
 };
-use crate::supervised::{Program, environment, open_handles, start, status, stop, user};
+use crate::supervised::{Program, environment, open_handles, start, status, user};
 
 pub(crate) struct Tomcat;
 
@@ -96,9 +94,7 @@ impl Agent for Tomcat {
             }
             Action::Stop => {
                 let grace = parameters.duration("stop_timeout");
-                stop::stop(call, Signal::SIGTERM, grace)?;
-                let base = Path::new(parameters.required("base")?);
-                served(base).end(call, Signal::SIGTERM, grace)
+                stop_all(call, grace, || Ok(served(Path::new(parameters.required("base")?))))
             }
             Action::Validate => validate(call),
         }

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use nix::sys::signal::Signal;
 
+use super::server_identity::is_named;
 use super::stop::signal;
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure};
@@ -19,10 +20,7 @@ use crate::shared::tracked_processes::{Process, pids};
 pub(super) fn end(call: &Call, servers: &[Process], deadline: Deadline) -> Result<(), Failure> {
     let all = procfs::living()?;
     let find = |pid: i32| all.iter().find(|stat| stat.pid == pid);
-    let is_supervisor = |stat: &&Stat| {
-        procfs::read(format!("/proc/{}/comm", stat.pid))
-            .is_ok_and(|name| SUPERVISORS.contains(&name.trim_end()))
-    };
+    let is_supervisor = |stat: &&Stat| is_named(stat.pid, SUPERVISORS);
     let parents = servers.iter().filter_map(|server| find(find(server.pid)?.parent));
     let supervisors: Vec<i32> = parents.filter(is_supervisor).map(|stat| stat.pid).collect();
     // The servers, their supervisors and all their descendants.

@@ -126,8 +126,7 @@ impl<'a> ExclusiveData<'a> {
                 self.what,
                 procfs::describe_all(&pids(&servers))
             ));
-            let share = deadline.remaining().mul_f64(GRACEFUL_SHARE);
-            let grace_deadline = deadline.at_most(grace.min(share));
+            let grace_deadline = stop::grace_deadline(call, grace);
             outside_supervisor::end(call, &servers, grace_deadline)?;
             let asked = match self.main_only {
                 true => top_level(seen.alive()),
@@ -181,6 +180,17 @@ impl<'a> ExclusiveData<'a> {
     }
 }
 
+/// Stops the processes that we started, and then any other server: it would keep the filesystem
+/// busy. `served` is called in between, because it may look at running processes, or fail.
+pub(crate) fn stop_all<'a>(
+    call: &Call,
+    grace: Duration,
+    served: impl FnOnce() -> Result<ExclusiveData<'a>, Failure>,
+) -> Outcome {
+    stop::stop(call, Signal::SIGTERM, grace)?;
+    served()?.end(call, Signal::SIGTERM, grace)
+}
+
 /// The processes whose parent is not in the list.
 fn top_level(servers: &[Process]) -> Vec<Process> {
     let stats: Vec<Stat> = servers.iter().filter_map(|it| Stat::of(it.pid)).collect();
@@ -205,6 +215,22 @@ pub(crate) fn program_of(stat: &Stat) -> Option<String> {
     let program = procfs::link(stat.directory().join("exe")).ok()?;
     let name = program.file_name()?.to_string_lossy().into_owned();
     Some(name.strip_suffix(" (deleted)").unwrap_or(&name).to_owned())
+}
+
+/// Whether a process runs one of these programs. A killed process that is still closing its files
+/// has no executable any more, but still has a name.
+pub(crate) fn runs_one_of<'a>(stat: &Stat, programs: impl IntoIterator<Item = &'a str>) -> bool {
+    match program_of(stat) {
+        Some(found) => programs.into_iter().any(|it| it == found),
+        None => is_named(stat.pid, programs),
+    }
+}
+
+/// Whether the kernel's name of a process, which is that of its main thread, is one of these.
+pub(crate) fn is_named<'a>(pid: i32, names: impl IntoIterator<Item = &'a str>) -> bool {
+    let is_it =
+        |found: &str| names.into_iter().any(|it| it.get(..MAX_COMM_LENGTH).unwrap_or(it) == found);
+    procfs::read(format!("/proc/{pid}/comm")).is_ok_and(|found| is_it(found.trim_end()))
 }
 
 /// The arguments of a process. `None` if it replaced them with a title such as `smbd: notifyd`.
@@ -284,10 +310,10 @@ fn number(path: &Path) -> Option<(u64, u64)> {
     Some((found.dev(), found.ino()))
 }
 
-/// The share of the remaining time for a graceful stop. The rest is for SIGKILL.
-const GRACEFUL_SHARE: f64 = 0.8;
 /// `mysqld_safe` and most other supervisors restart a server after one second.
 const RESTART_DELAY: Duration = Duration::from_secs(2);
+/// The kernel truncates process names to this length.
+const MAX_COMM_LENGTH: usize = 15;
 const MAX_RESTARTS: usize = 3;
 
 #[cfg(test)]

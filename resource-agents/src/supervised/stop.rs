@@ -32,9 +32,23 @@ pub(crate) fn stop(call: &Call, stop_signal: Signal, grace: Duration) -> Outcome
     Record::remove(&call.context)
 }
 
+/// How long a database may take to shut down: `stop_timeout`, or else all the time of the call.
+pub(crate) fn grace(call: &Call) -> Duration {
+    match call.parameters.text("stop_timeout") {
+        Some(_) => call.parameters.duration("stop_timeout"),
+        None => call.context.deadline.remaining(),
+    }
+}
+
+/// Leaves a part of the call's time for SIGKILL.
+pub(crate) fn grace_deadline(call: &Call, grace: Duration) -> Deadline {
+    let deadline = call.context.deadline;
+    deadline.at_most(grace.min(deadline.remaining().mul_f64(GRACEFUL_SHARE)))
+}
+
 fn end(call: &Call, record: &Record, stop_signal: Signal, grace: Duration) -> Outcome {
     let deadline = call.context.deadline;
-    let grace_deadline = deadline.at_most(grace.min(deadline.remaining().mul_f64(GRACEFUL_SHARE)));
+    let grace_deadline = grace_deadline(call, grace);
     let mut members = Members::of(&call.context, record);
     let found = members.scan()?;
     if !found.is_empty() {

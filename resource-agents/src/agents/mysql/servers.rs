@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use super::{Instance, SERVERS};
 use crate::shared::procfs::{self, Stat};
 use crate::supervised::server_identity::{
-    ExclusiveData, KnownPath, arguments_of, option, program_of,
+    ExclusiveData, KnownPath, arguments_of, option, runs_one_of,
 };
 use crate::supervised::{listener, open_handles};
 
@@ -66,18 +66,8 @@ impl Instance {
 }
 
 fn is_server(stat: &Stat, own: Option<&str>) -> bool {
-    let Some(name) = program_of(stat) else {
-        // A killed process that is still closing its files has no `exe` link, but still has a name.
-        // Threads are renamed, but the main thread keeps the name of the process.
-        let name = procfs::read(format!("/proc/{}/comm", stat.pid)).unwrap_or_default();
-        let name = name.trim_end();
-        let is_it = |wanted: &str| wanted.get(..MAX_COMM_LENGTH).unwrap_or(wanted) == name;
-        return SERVERS.into_iter().chain(own).any(is_it);
-    };
-    SERVERS.contains(&name.as_str()) || own == Some(name.as_str())
+    runs_one_of(stat, SERVERS.into_iter().chain(own))
 }
 
 /// A running server keeps these files open for the storage engines that it uses.
 const SYSTEM_FILES: [&str; 3] = ["ibdata1", "mysql.ibd", "aria_log_control"];
-/// The kernel truncates process names to this length.
-const MAX_COMM_LENGTH: usize = 15;

@@ -11,6 +11,7 @@ use crate::shared::procfs;
 use crate::supervised::answering_server::ServerProcesses;
 use crate::supervised::descendants::Members;
 use crate::supervised::record::Record;
+use crate::supervised::server_identity::is_named;
 use crate::supervised::{Program, Readiness, start};
 
 pub(super) const NFSDCLD: &str = "nfsdcld";
@@ -102,10 +103,7 @@ pub(super) fn unmanaged_daemons(parts: &HelperDaemons) -> Result<Vec<i32>, Failu
         .filter(|pid| !ours.contains(pid))
         .filter_map(procfs::Stat::of)
         .filter(|stat| !stat.is_dead())
-        .filter(|stat| {
-            procfs::read(format!("/proc/{}/comm", stat.pid))
-                .is_ok_and(|name| matches!(name.trim_end(), "nfsdcld" | "rpc.mountd"))
-        })
+        .filter(|stat| is_named(stat.pid, ["nfsdcld", "rpc.mountd"]))
         // Those in another network namespace belong to a separate NFS server.
         .filter(|stat| procfs::link(stat.directory().join("ns/net")).ok() == own)
         .map(|stat| stat.pid)

@@ -17,25 +17,14 @@ use crate::supervised::record::Record;
 use crate::supervised::{ready_marker, stop};
 
 pub(super) fn stop(call: &Call, instance: &Instance) -> Outcome {
-    let deadline = call.context.deadline;
-    let patience = match call.parameters.text("stop_timeout") {
-        Some(_) => call.parameters.duration("stop_timeout"),
-        None => deadline.remaining(),
-    };
-    stop_within(call, instance, patience)
+    stop_within(call, instance, stop::grace(call))
 }
 
 /// The server has `patience` for its shutdown.
 pub(super) fn stop_within(call: &Call, instance: &Instance, patience: Duration) -> Outcome {
-    let deadline = call.context.deadline;
     if let Some(record) = Record::load(&call.context)?.filter(Record::main_is_alive) {
         let server = Process { pid: record.pid, started: record.started };
-        shut_down(
-            call,
-            instance,
-            server,
-            deadline.at_most(patience.min(deadline.remaining().mul_f64(SHARE))),
-        )?;
+        shut_down(call, instance, server, stop::grace_deadline(call, patience))?;
     }
     server_log::keep_last_output(call);
     // Remaining processes get an immediate shutdown. PostgreSQL recovers at the next start.
@@ -70,6 +59,4 @@ fn shut_down(
     Ok(())
 }
 
-/// The share of the remaining time that the shutdown gets. The rest is for the kill.
-const SHARE: f64 = 0.8;
 const AFTER_SHUTDOWN: Duration = Duration::from_secs(5);

@@ -17,10 +17,9 @@ use crate::replicated::certificates::CertificateFiles;
 use crate::replicated::fields::Fields;
 use crate::replicated::markers::Marker;
 use crate::replicated::{Database, Files, QueryError, State, as_owner, read_password};
-use crate::shared::procfs::{self, Stat};
 use crate::shared::syscall::Credentials;
 use crate::supervised::record::Record;
-use crate::supervised::server_identity::ExclusiveData;
+use crate::supervised::server_identity::{ExclusiveData, is_named};
 use crate::supervised::start::read_pid;
 use crate::supervised::user::User;
 use crate::supervised::{listener, open_handles};
@@ -28,8 +27,6 @@ use crate::supervised::{listener, open_handles};
 /// The password that the running server last accepted. Its file may already hold the next one.
 const PASSWORD: Marker = Marker("password");
 pub(super) const DEFAULT_PORT: u16 = 6379;
-/// The kernel truncates process names to this length.
-const MAX_COMM_LENGTH: usize = 15;
 
 pub(super) struct Server<'a> {
     pub(super) call: &'a Call,
@@ -89,16 +86,11 @@ impl<'a> Server<'a> {
     pub(super) fn served(&self) -> ExclusiveData<'_> {
         let Instance { socket, pid_file, program, .. } = &self.instance;
         let name = program.rsplit('/').next().unwrap_or_default();
-        let own = name.get(..MAX_COMM_LENGTH).unwrap_or(name);
-        let has_name = move |stat: &Stat| {
-            let found = procfs::read(format!("/proc/{}/comm", stat.pid)).unwrap_or_default();
-            [own, "redis-server", "valkey-server"].contains(&found.trim_end())
-        };
-
+        let names = [name, "redis-server", "valkey-server"];
         let listener = open_handles::listener_at(socket).ok();
         let named = read_pid(pid_file, self.owner().ok()).ok();
         ExclusiveData::new(socket.display().to_string(), move |stat| Some(stat.pid) == listener)
-            .or_else(move |stat| Some(stat.pid) == named && has_name(stat))
+            .or_else(move |stat| Some(stat.pid) == named && is_named(stat.pid, names))
             .signal_main_process_only()
     }
 

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use nix::sys::signal::Signal;
-
 use super::client::Client;
 use super::server::Server;
 use super::{append_log, data_directory, data_position, old_files, replication};
@@ -16,7 +14,7 @@ use crate::replicated::position::Position;
 use crate::replicated::{CATCH_UP, Database, QueryError};
 use crate::shared::child::ExitWatch;
 use crate::supervised::record::Record;
-use crate::supervised::stop;
+use crate::supervised::server_identity::stop_all;
 
 /// Holds the end of the stopped primary's log, and the number that identifies that log.
 pub(super) const FINAL_POSITION: Marker = Marker("final-position");
@@ -37,8 +35,7 @@ pub(super) fn shut_down(server: &Server<'_>) -> Outcome {
             call.channel.progress(why);
         }
     }
-    stop::stop(call, Signal::SIGTERM, deadline.remaining())?;
-    server.served().end(call, Signal::SIGTERM, deadline.remaining())?;
+    stop_all(call, deadline.remaining(), || Ok(server.served()))?;
     // A boot may follow. If this fails, the next start tries again.
     if was_running && let Err(failure) = data_directory::prepare(server) {
         call.channel.progress(failure.reason);

@@ -13,6 +13,7 @@ use nix::libc;
 use crate::agents::pgsql::Instance;
 use crate::contract::deadline::{Deadline, Pause};
 use crate::contract::{Call, Failure};
+use crate::replicated::as_owner;
 use crate::shared::child;
 use crate::shared::state_files;
 use crate::shared::syscall;
@@ -41,14 +42,10 @@ pub(crate) fn probe(call: &Call, instance: &Instance, deadline: Deadline) -> Res
         )));
     };
     let owner = instance.owner()?.credentials;
-    let root = nix::unistd::geteuid().is_root();
     let written = child::call(deadline, || {
         call.channel.close();
         syscall::detach()?;
-        match root {
-            true => syscall::with_rights_of(&owner, || write_all(&instance.datadir))?,
-            false => write_all(&instance.datadir),
-        }
+        as_owner(&owner, || write_all(&instance.datadir))
     });
     let written = written.map_err(|error| Failure::system("cannot test the disk", &error))?;
     Ok(match written {

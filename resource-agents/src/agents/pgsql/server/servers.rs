@@ -10,7 +10,7 @@ use crate::shared::procfs::{self, Stat};
 use crate::shared::tracked_processes::{Process, pids};
 use crate::supervised::open_handles;
 use crate::supervised::server_identity::{
-    ExclusiveData, KnownPath, arguments_of, option, program_of,
+    ExclusiveData, KnownPath, arguments_of, option, runs_one_of,
 };
 
 /// The processes that work in the directory.
@@ -32,7 +32,7 @@ impl Instance {
         // PostgreSQL runs only as the owner of its data directory.
         let owner = self.datadir.metadata().ok().map(|meta| meta.uid());
         ExclusiveData::new(self.datadir.display().to_string(), move |stat| {
-            is_server(stat)
+            runs_one_of(stat, SERVERS)
                 && !prints_a_setting(stat)
                 && (datadir.is_cwd_of(stat)
                     || arguments_of(stat).is_some_and(|words| {
@@ -77,18 +77,6 @@ pub(crate) fn find(served: &ExclusiveData<'_>, deadline: Deadline) -> Result<Fou
 pub(crate) fn left(pids: &[i32]) -> Failure {
     let left = procfs::describe_all(pids);
     Failure::generic(format!("its server has ended and has left {left} behind; stop it first"))
-}
-
-fn is_server(stat: &Stat) -> bool {
-    match program_of(stat) {
-        Some(name) => SERVERS.contains(&name.as_str()),
-        // A killed process that is still closing its files has no executable any more, but still
-        // has a name.
-        None => {
-            let name = procfs::read(format!("/proc/{}/comm", stat.pid)).unwrap_or_default();
-            SERVERS.contains(&name.trim_end())
-        }
-    }
 }
 
 /// `pg_upgrade` starts its servers with `-b`, and relies on being their only client.

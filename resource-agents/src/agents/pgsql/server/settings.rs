@@ -13,7 +13,7 @@ use crate::agents::pgsql::data::files;
 use crate::agents::pgsql::queries::session::Session;
 use crate::agents::pgsql::replication::{logical_slots, peers, slots, standby_name};
 use crate::contract::{Call, Failure, Outcome};
-use crate::shared::syscall;
+use crate::replicated;
 use crate::supervised::stop;
 
 /// Configures the data in this directory, on which no server runs, as a standby of the primary.
@@ -129,11 +129,7 @@ pub(crate) fn as_owner<T>(
     instance: &Instance,
     work: impl FnOnce() -> io::Result<T>,
 ) -> io::Result<T> {
-    let owner = instance.owner().map_err(io::Error::other)?.credentials;
-    match nix::unistd::geteuid().is_root() {
-        true => syscall::with_rights_of(&owner, work)?,
-        false => work(),
-    }
+    replicated::as_owner(&instance.owner().map_err(io::Error::other)?.credentials, work)
 }
 
 #[cfg(test)]
