@@ -107,7 +107,7 @@ mod tests {
         assert!(meta_data("nothing").is_none() && !is_builtin("nothing"));
     }
 
-    /// An agent that differs gets its meta-data committed, and then a node can no longer return to an earlier release.
+    /// A stored configuration without meta-data gets its meaning from `released_agents.json`.
     #[test]
     fn the_agents_of_earlier_releases_still_mean_the_same() {
         let known = all().filter_map(|(name, meta)| Some((meta, committed::assumed(name)?)));

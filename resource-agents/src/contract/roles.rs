@@ -24,8 +24,6 @@ pub(crate) struct Roles {
     pub(crate) joining: bool,
     /// The choice of a primary waits for this status check.
     pub(crate) urgent: bool,
-    /// A node runs a release from before protocol version 8.
-    pub(crate) has_older_nodes: bool,
     /// Identifies an operator's request for a new copy on this node.
     pub(crate) renew: Option<String>,
     /// The nodes for which the primary's commits wait.
@@ -65,7 +63,6 @@ impl Roles {
             peers: given("CRM_ROLE_PEERS"),
             joining: given("CRM_ROLE_JOINING").is_some(),
             urgent: given("CRM_ROLE_URGENT").is_some(),
-            has_older_nodes: given("CRM_ROLE_OLDER_NODES").is_some(),
             sync_required: given("CRM_ROLE_SYNC_REQUIRED").is_some(),
             sync_any: given("CRM_ROLE_SYNC_ANY").is_some(),
             renew: given("CRM_ROLE_RENEW"),

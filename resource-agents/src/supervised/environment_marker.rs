@@ -86,7 +86,7 @@ impl Environ {
         // In the marker of a part of the resource, the part's name comes here instead.
         let fits = is_number(fields.next())
             && is_number(fields.next())
-            // Earlier releases wrote no hash.
+            // A marker may lack the hash.
             && fields.next().is_none_or(|found| found == place(context))
             && self.value(NODE) == Some(&context.node);
         fits.then_some(found)
@@ -134,7 +134,7 @@ mod tests {
         assert_eq!(found.mark_of(&context("/run/crm", "beta")), None);
         assert_eq!(environ("shop.web.mountd.1.2", "alpha").mark_of(&here), None);
         assert_eq!(environ("shop.webs.1.2", "alpha").mark_of(&here), None);
-        // The format of earlier releases.
+        // A marker without the hash.
         assert_eq!(environ("shop.web.1.2", "alpha").mark_of(&here), Some("shop.web.1.2"));
     }
 

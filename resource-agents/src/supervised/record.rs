@@ -225,7 +225,7 @@ impl Record {
             session_started,
             mark: field("mark")?.to_owned(),
             boot: field("boot")?.to_owned(),
-            // Earlier releases neither write nor read these fields.
+            // A record may lack these fields.
             delegated: field("answers").and_then(DelegatedServer::parse),
             cgroup: field("cgroup").map(Cgroup::at),
             children: children?

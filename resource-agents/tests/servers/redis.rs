@@ -248,7 +248,6 @@ fn a_stopped_server_can_run_without_the_agent_or_get_a_backup() {
         node.add(11, 20);
         node.stop();
 
-        // As an earlier release would.
         node.by_hand("", || {
             assert_eq!(node.records(), 20);
             node.add(21, 30);
@@ -353,7 +352,7 @@ fn a_relative_dir_leads_out_of_run_also_under_the_ocf_name() {
             .with("role_primary", "here");
         let ask = |words: &str| tool(&format!("{user}-cli -s /run/kv/redis.sock {words}"));
 
-        // As an earlier release has started it.
+        // A server that the agent has not started.
         tool(&format!(
             "setpriv --reuid {user} env -C /run/kv {program} /var/lib/kv.conf --unixsocket \
              /run/kv/redis.sock"
@@ -414,7 +413,7 @@ fn only_files_that_may_hold_more_than_the_primary_are_kept_and_only_the_last_thr
         assert!(b.info_has("sync_full:0"));
         assert_eq!((a.kept("old"), b.kept("old")), (0, 0));
 
-        // Earlier releases have promised to leave these alone.
+        // The agent leaves these alone.
         a.script("mkdir crm-old-1");
         for round in 1..=4 {
             a.wait_log();

@@ -2,8 +2,7 @@
 //! stores a timestamp, which every file and replica then carries.
 //!
 //! The timestamp is the description of a function, which applications do not see, and which neither
-//! an eviction nor `FLUSHALL` removes. It is in a key only if the server has no functions, or while
-//! a node with an earlier release reads that key.
+//! an eviction nor `FLUSHALL` removes. It is in a key only if the server has no functions.
 
 use super::client::{Client, Reply};
 use super::server::Server;
@@ -38,10 +37,7 @@ pub(super) fn current(
     let Some(Timestamps { in_function, in_key }) = read(server, client)? else { return Ok(None) };
     let stored = in_function.max(in_key);
 
-    // An earlier release sees only the key.
-    let visible =
-        if server.call.context.roles.has_older_nodes && in_key < stored { 0 } else { stored };
-    let is_current = visible > 0 && LAST_CHANGES.get(server.call) == Some(changes(info));
+    let is_current = stored > 0 && LAST_CHANGES.get(server.call) == Some(changes(info));
     let advanced =
         if info.text("role") == "master" && !is_current { advance(server, client)? } else { None };
 
@@ -76,11 +72,10 @@ pub(super) fn advance(
          callback=function() end, description='{} {next}'}}",
         context.node
     );
-    let (database, has_older_nodes) = (key_database(server, client), context.roles.has_older_nodes);
+    let database = key_database(client);
     let (number, text) = (database.to_string(), next.to_string());
 
-    let in_function =
-        !has_older_nodes && client.ask(&["FUNCTION", "LOAD", "REPLACE", &code])?.code().is_none();
+    let in_function = client.ask(&["FUNCTION", "LOAD", "REPLACE", &code])?.code().is_none();
     let mut in_database = |command: &[&str]| {
         let replies = client.ask_all(&[&["SELECT", &number], command])?;
         Ok(replies.iter().all(|it| it.code().is_none()))
@@ -88,9 +83,7 @@ pub(super) fn advance(
     let is_stored = match in_function {
         true => found.in_key == 0 || in_database(&["DEL", KEY]).map(|_| true)?,
         // Applications use the first database.
-        false => {
-            (database > 0 || has_older_nodes) && in_database(&["HSET", KEY, &context.node, &text])?
-        }
+        false => database > 0 && in_database(&["HSET", KEY, &context.node, &text])?,
     };
     if is_stored {
         let _ = LAST_CHANGES.set(server.call, &changes(&client.info()?));
@@ -102,7 +95,7 @@ pub(super) fn advance(
 fn read(server: &Server<'_>, client: &mut Client<'_>) -> Result<Option<Timestamps>, QueryError> {
     let nodes = Vec::from_iter(server.call.context.roles.links().map(|(node, _)| node));
     let (database, get) =
-        (key_database(server, client).to_string(), [&["HMGET", KEY], &nodes[..]].concat());
+        (key_database(client).to_string(), [&["HMGET", KEY], &nodes[..]].concat());
     let reads = [&["FUNCTION", "LIST", "LIBRARYNAME", LIBRARY][..], &["SELECT", &database], &get];
 
     let mut replies = client.ask_all(&reads)?;
@@ -136,12 +129,7 @@ fn databases(client: &mut Client<'_>) -> u32 {
     client.setting("databases").and_then(|it| it.parse().ok()).unwrap_or(DEFAULT_DATABASES)
 }
 
-/// The last database, which applications seldom use. Earlier releases take the first one if the
-/// server does not reveal its settings.
-fn key_database(server: &Server<'_>, client: &mut Client<'_>) -> u32 {
-    let has_older_nodes = server.call.context.roles.has_older_nodes;
-    if has_older_nodes && client.run(&["CONFIG", "GET", "databases"]).is_err() {
-        return 0;
-    }
+/// The last database, which applications seldom use.
+fn key_database(client: &mut Client<'_>) -> u32 {
     databases(client).saturating_sub(1)
 }

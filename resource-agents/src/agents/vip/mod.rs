@@ -413,8 +413,8 @@ fn ask_for_repair(
     now: &Snapshot,
 ) {
     if !note.is_complete() {
-        // An earlier release started it. Only write the record: other virtual addresses may lack
-        // theirs too, and would be mistaken for the machine's own.
+        // Only write the record: other virtual addresses may lack theirs too,
+        // and would be mistaken for the machine's own.
         AddressRecord::write(call, held, link);
     } else if source_address::is_preferred(
         held,

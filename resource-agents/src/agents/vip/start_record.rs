@@ -50,7 +50,7 @@ impl AddressRecord {
         self.number(INTERFACE)
     }
 
-    /// False if there is no record, or an earlier release wrote it.
+    /// False if there is no record, or it lacks the address.
     pub(super) fn is_complete(&self) -> bool {
         self.0.first(ADDRESS).is_some()
     }

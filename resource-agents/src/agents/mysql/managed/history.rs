@@ -173,7 +173,7 @@ impl History {
         });
         let position = self.replicated.merged(&shared.collect());
 
-        // An operator may have made this copy, or an earlier release may have attached it.
+        // A replica may lack the note, for example if an operator has made this copy.
         if self.is_following(primary) || (configured.is_some() && self.follows.is_none()) {
             // A position by file says nothing about the GTIDs before the promotion.
             let is_complete = configured != Some(Configured::ByFile);

@@ -18,7 +18,7 @@ use crate::supervised::untrusted_paths;
 use crate::supervised::user::User;
 
 pub(super) const NAME: &str = ".crm";
-/// The promotion that this copy follows. Earlier releases use this file too.
+/// The promotion that this copy follows.
 pub(super) const FOLLOWS: &str = "crm-primary";
 /// The own GTIDs that were checked, and the promotion that the copy followed at that time.
 const CHECKED: &str = "crm-checked";
@@ -66,7 +66,7 @@ impl SideDirectory {
     /// The promotion that this copy follows, and its own GTIDs that need no further check.
     pub(super) fn followed(&self) -> (Option<Promotion>, Option<Gtids>) {
         let (follows, checked) = (self.load(FOLLOWS), self.load(CHECKED).unwrap_or_default());
-        // An earlier release may have changed the first file alone.
+        // The second file counts only for the promotion that it names.
         let checked = checked.split_once('\n').filter(|(_, at)| Some(*at) == follows.as_deref());
         let checked = checked.map(|(gtids, _)| Gtids::parse(gtids));
         (follows.map(Promotion), checked)

@@ -24,7 +24,7 @@ pub(crate) fn save(instance: &Instance, is_foreign: bool, deadline: Deadline) ->
     if interrupted && saved.exists() {
         return Ok(());
     }
-    // Earlier releases saved them in the side directory itself.
+    // Without that folder, the saved files are in the side directory itself.
     let from = if interrupted { side.join(".") } else { instance.datadir.clone() };
     let mut names = with_endings(&from, &CERTIFICATE_ENDINGS);
     if !is_foreign {

@@ -24,10 +24,10 @@ impl<'a> SideDirectory<'a> {
             name.push(".crm");
             PathBuf::from(name)
         };
-        // Earlier releases made it beside a link to the data.
-        let earlier = beside(&instance.configured_datadir);
+        // One that exists beside a link to the data stays in use.
+        let at_link = beside(&instance.configured_datadir);
         let is_link = instance.configured_datadir != instance.datadir;
-        let path = if is_link && earlier.is_dir() { earlier } else { beside(&instance.datadir) };
+        let path = if is_link && at_link.is_dir() { at_link } else { beside(&instance.datadir) };
         SideDirectory { instance, path }
     }
 

@@ -34,7 +34,7 @@ const DISCARDED: &str = "discarded";
 const OLD: &str = "old";
 /// In a copy on which no server has run yet: the GTIDs at which it ends.
 const POSITION: &str = "crm-copied-at";
-/// The same note of a copy that 0.6.0 has taken, which already holds its position.
+/// Marks such a copy too, if its tables already hold its position. It is only read.
 const OLD_LOGS: &str = "old-logs";
 /// A file that goes to another filesystem shows progress after so many bytes.
 const STEP_BYTES: u64 = 64 << 20;
