@@ -103,6 +103,34 @@ fn i8_a_copy_under_writes_and_ddl_equals_an_awkward_database() {
 
 #[test]
 #[ignore = "takes a minute: tests/run imports"]
+fn i8_a_copy_fails_if_it_would_lack_rows_of_a_memory_table() {
+    let pair = Pair::serving(Agent::BuiltIn(SyncMode::Off), "");
+    let (lab, alpha) = (&pair.lab, pair.lab.node("alpha"));
+    let rejoin = || alpha.crm(&["service", "rejoin", "db", "beta", "--yes", "--no-wait"]);
+    let wait_log = |words: &str| lab.wait(words, LIMIT, |lab| lab.logs().contains(words));
+    pair.run_sql(
+        "alpha",
+        "CREATE TABLE cache ENGINE = MEMORY SELECT seq AS n FROM seq_1_to_9000; \
+         CREATE TRIGGER t BEFORE INSERT ON cache FOR EACH ROW SET NEW.n = 0",
+    );
+    rejoin();
+    wait_log("`shop`.`cache` has rows and an INSERT trigger");
+
+    let config = format!("{AT}/my.cnf");
+    shell(lab, "beta", &format!("echo max_heap_table_size=16K >>{config}"));
+    pair.run_sql("alpha", "DROP TRIGGER t");
+    rejoin();
+    wait_log("The table 'cache' is full");
+
+    // The incomplete copy is not attached, but replaced without another request.
+    shell(lab, "beta", &format!("sed -i /max_heap_table_size/d {config}"));
+    wait_log("because the rows of its MEMORY tables were not loaded");
+    pair.wait_standby("beta");
+    assert_eq!(pair.run_sql("beta", "SELECT COUNT(DISTINCT n) FROM cache").trim(), "9000");
+}
+
+#[test]
+#[ignore = "takes a minute: tests/run imports"]
 fn i4_a_copy_follows_the_options_for_page_size_encryption_and_directories() {
     let settings = format!(
         "innodb_page_size=8k\ninnodb_data_file_path=one:12M;two:12M:autoextend\n\

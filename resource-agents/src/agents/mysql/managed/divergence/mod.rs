@@ -15,6 +15,7 @@ use super::queries::identifier;
 use super::server_state::ServerState;
 use super::side_directory::SideDirectory;
 use super::{Server, server_report};
+use crate::contract::Outcome;
 use crate::contract::deadline::Deadline;
 use crate::replicated::QueryError;
 use crate::replicated::markers::Marker;
@@ -70,12 +71,17 @@ pub(super) fn note_missing_row(
     }
 }
 
+/// For a new copy, until [`forget`]: a failure or a crash may keep rows from being loaded.
+pub(super) fn note_unloaded(copy: &SideDirectory) -> Outcome {
+    copy.store(NOTE, "the rows of its MEMORY tables were not loaded")
+}
+
 /// Keeps the first reason.
 fn note(side: &SideDirectory, why: &str) -> Option<()> {
     if reason(side).is_some() { Some(()) } else { side.store(NOTE, why).ok() }
 }
 
-/// For a server that becomes the primary, whose data count from now on.
+/// The data count from now on: the server becomes the primary, or its new copy is complete.
 pub(super) fn forget(side: &SideDirectory) {
     for name in [NOTE, SEARCHED_NOTE] {
         // A note that stays can only cause a needless copy.

@@ -17,7 +17,7 @@ use super::follow::{self, Primary};
 use super::options::engine_files::EngineFiles;
 use super::options::server_options::ServerOptions;
 use super::side_directory::{self, SideDirectory};
-use super::{Server, lost_writes};
+use super::{Server, divergence, lost_writes};
 use crate::agents::filesystem::check_on_mount;
 use crate::agents::mysql::datadir;
 use crate::contract::{Failure, Outcome};
@@ -113,24 +113,31 @@ pub(super) fn take(
         call.context.roles.renew.iter().try_for_each(|request| of_copy.note_renewed(request))?;
         let gtids = primary.promotion.gtids().unwrap_or_default().merged(&copied.gtids);
         of_copy.store(POSITION, &format!("{gtids}\n"))?;
+        if !copied.memory_rows.metadata().is_ok_and(|it| it.len() == 0) {
+            divergence::note_unloaded(&of_copy)?;
+        }
 
         side.work("finish the new copy", || {
             nix::unistd::syncfs(File::open(&new)?)?;
             fs::rename(&new, side.join(COMPLETE)).map(|()| copied.memory_rows)
         })
     };
-    let memory_rows = copy_backoff::count(server, copy).inspect_err(|_| {
-        let _ = side.work("remove the copy", || remove(&new));
-    })?;
-    // The copy may have outlasted this call's deadline, and the options must still be read.
-    let placing = &call.advanced("puts the new copy in place");
-    place(&Server { call: placing, ..server.clone() }, &side, old_data)?;
+    let call = &copy_backoff::count(server, || {
+        let memory_rows = copy().inspect_err(|_| {
+            let _ = side.work("remove the copy", || remove(&new));
+        })?;
+        // The copy may have outlasted this call's deadline, and the options must still be read.
+        let placing = &call.advanced("puts the new copy in place");
+        place(&Server { call: placing, ..server.clone() }, &side, old_data)?;
 
-    let call = &call.advanced("starts the server on its new copy");
-    let server = &Server { call, ..server.clone() };
-    actions::launch(call, server)?;
-    memory_tables::load(server, memory_rows)?;
-    follow::follow_with_new_copy(server, primary.node)
+        let starting = call.advanced("starts the server on its new copy");
+        let server = &Server { call: &starting, ..server.clone() };
+        actions::launch(&starting, server)?;
+        memory_tables::load(server, memory_rows)?;
+        divergence::forget(&side);
+        Ok(starting)
+    })?;
+    follow::follow_with_new_copy(&Server { call, ..server.clone() }, primary.node)
 }
 
 /// The next status check repeats what fails.
