@@ -137,10 +137,10 @@ fn i4_a_copy_follows_the_options_for_page_size_encryption_and_directories() {
          innodb_data_home_dir={AT}/system\ninnodb_log_group_home_dir={AT}/redo\n\
          innodb_undo_directory={AT}/undo\ninnodb_undo_tablespaces=2\naria_log_dir_path={AT}/redo\n\
          plugin_load_add=file_key_management\nfile_key_management_filename={AT}/keys\n\
-         innodb_encrypt_tables=ON\ninnodb_encrypt_log=ON\n"
+         innodb_encrypt_tables=ON\ninnodb_encrypt_log=ON\n!includedir {AT}/tmp/options\n"
     );
     let prepare = format!(
-        "cd {AT}; install -d -o mysql system redo undo; echo '1;{}' >keys; \
+        "cd {AT}; install -d -o mysql system redo undo tmp/options; echo '1;{}' >keys; \
          mount -t tmpfs -o uid=$(id -u mysql) none redo",
         "7a".repeat(32)
     );
@@ -148,7 +148,16 @@ fn i4_a_copy_follows_the_options_for_page_size_encryption_and_directories() {
     pair.lab.node("alpha").crm(&["service", "init", "db"]);
     pair.wait_standby("beta");
 
-    pair.lab.node("alpha").crm(&["service", "rejoin", "db", "beta", "--yes"]);
+    // The options become unreadable during the copy, which must then wait to be put in place.
+    let (lab, tool) = (&pair.lab, "/usr/bin/mbstream");
+    let spoil = format!(
+        "cd {AT}; cp {tool} real; printf '#!/bin/sh\\nrmdir {AT}/tmp/options; {AT}/real \"$@\"' \
+         >spoil; chmod +x spoil; mount --bind spoil {tool}"
+    );
+    shell(lab, "beta", &spoil);
+    lab.node("alpha").crm(&["service", "rejoin", "db", "beta", "--yes", "--no-wait"]);
+    lab.wait("it fails", LIMIT, |lab| lab.logs().contains("cannot read the server's options"));
+    shell(lab, "beta", &format!("umount {tool}; mkdir {AT}/tmp/options"));
     pair.wait_standby("beta");
     let files = "ls .crm/old-*/two .crm/old-*/undo002 .crm/old-*/ib_logfile0; ! ls two; ! ls undo*";
     shell(&pair.lab, "beta", &format!("cd {AT}/data; {files}"));

@@ -153,7 +153,8 @@ pub(super) fn remove_interrupted(side: &SideDirectory) {
 }
 
 fn place(server: &Server<'_>, side: &SideDirectory, old_data: OldData) -> Outcome {
-    let outside = EngineFiles::new(&side.datadir, &ServerOptions::read(server));
+    let options = ServerOptions::try_read(server, server.call.context.deadline)?;
+    let outside = EngineFiles::new(&side.datadir, &options);
     let [complete, placing, old] = [COMPLETE, PLACING, OLD].map(|name| side.join(name));
     side.work("replace the data", || {
         let flush = || File::open(&side.datadir).and_then(|it| Ok(nix::unistd::syncfs(it)?));

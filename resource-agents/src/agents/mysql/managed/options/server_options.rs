@@ -3,6 +3,8 @@
 use std::process::Command;
 
 use crate::agents::mysql::managed::Server;
+use crate::contract::Failure;
+use crate::contract::deadline::Deadline;
 use crate::shared::child;
 
 const MAX_OUTPUT: u64 = 256 << 10;
@@ -13,21 +15,24 @@ pub(crate) struct ServerOptions(Vec<(String, String)>);
 impl ServerOptions {
     /// A file that the server cannot read makes its start fail, with a better message.
     pub(crate) fn read(server: &Server<'_>) -> ServerOptions {
-        let instance = &server.instance;
-        let printed = instance.program().ok().and_then(|program| {
-            let mut command = Command::new(program);
-            command.args(instance.defaults_file()).arg("--print-defaults");
-            child::run_for_output(
-                &mut command,
-                server.call.context.deadline.for_probe(),
-                MAX_OUTPUT,
-            )
-            .ok()
-        });
-        let printed = printed.map(|(_, output)| output).unwrap_or_default();
-        ServerOptions::parse(
-            printed.split_whitespace().chain(instance.options.iter().map(String::as_str)),
+        ServerOptions::try_read(server, server.call.context.deadline.for_probe()).unwrap_or_else(
+            |_| ServerOptions::parse(server.instance.options.iter().map(String::as_str)),
         )
+    }
+
+    /// For a caller that must not miss an option.
+    pub(crate) fn try_read(server: &Server<'_>, deadline: Deadline) -> Result<Self, Failure> {
+        let (instance, what) = (&server.instance, "cannot read the server's options");
+        let mut command = Command::new(instance.program()?);
+        command.args(instance.defaults_file()).arg("--print-defaults");
+        let (finished, printed) = child::run_for_output(&mut command, deadline, MAX_OUTPUT)
+            .map_err(|error| Failure::system(what, &error))?;
+        if !finished.succeeded() {
+            let why = finished.summary();
+            return Err(Failure::generic(format!("{what}: {why}; check its option files")));
+        }
+        let own = instance.options.iter().map(String::as_str);
+        Ok(ServerOptions::parse(printed.split_whitespace().chain(own)))
     }
 
     pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> ServerOptions {
