@@ -2,7 +2,8 @@
 
 use super::tree::Element;
 use crate::{File, ImportError};
-use roxmltree::{Document, Node};
+use roxmltree::{Document, Node, ParsingOptions, TextPos};
+use std::fmt::Display;
 use std::sync::Arc;
 
 const SAVE_IT: &str = "save the configuration of the running cluster: `cibadmin --query >cib.xml`";
@@ -30,7 +31,7 @@ const BOOKKEEPING: [&str; 20] = [
     "crm-debug-origin",
 ];
 const DEPTH_MAX: usize = 64;
-const ATTRIBUTES_MAX: usize = 100;
+const ATTRIBUTES_MAX: u32 = 100;
 
 /// The `configuration` element. The `status` beside it is not configuration, and is not read.
 pub(super) fn read(file: &File) -> Result<Element, ImportError> {
@@ -64,50 +65,19 @@ pub(super) fn fragment(text: &str, file: &Arc<str>, line: usize) -> Result<Eleme
 }
 
 fn parse(text: &str) -> Result<Document<'_>, (usize, String)> {
-    if let Some(position) = past_the_limits(text) {
-        let line = 1 + text.bytes().take(position).filter(|byte| *byte == b'\n').count();
-        let why = format!(
-            "an element is nested more than {DEPTH_MAX} deep, or has more than {ATTRIBUTES_MAX} attributes"
-        );
-        return Err((line, why));
-    }
-    Document::parse(text).map_err(|error| {
-        (usize::try_from(error.pos().row).unwrap_or(1), format!("invalid XML: {error}"))
-    })
-}
+    let options = ParsingOptions { attributes_limit: ATTRIBUTES_MAX, ..ParsingOptions::default() };
+    let invalid = |at: TextPos, why: &dyn Display| {
+        (usize::try_from(at.row).unwrap_or(1), format!("invalid XML: {why}"))
+    };
+    let document =
+        Document::parse_with_options(text, options).map_err(|it| invalid(it.pos(), &it))?;
 
-/// The position of a tag that would cost the parser too much stack or time.
-fn past_the_limits(text: &str) -> Option<usize> {
-    let (mut depth, mut rest) = (0_usize, text);
-    loop {
-        rest = rest.split_once('<')?.1;
-        let skipped = [("!--", "-->"), ("![CDATA[", "]]>"), ("?", "?>"), ("!", ">")];
-        if let Some((_, end)) = skipped.iter().find(|(start, _)| rest.starts_with(start)) {
-            rest = rest.split_once(end)?.1;
-            continue;
-        }
-        let (mut quote, mut attributes) = (None, 0);
-        let (tag, after) = rest.split_once(|letter| {
-            match quote {
-                Some(open) if open == letter => quote = None,
-                None if matches!(letter, '"' | '\'') => {
-                    quote = Some(letter);
-                    attributes += 1;
-                }
-                _ => {}
-            }
-            quote.is_none() && letter == '>' || attributes > ATTRIBUTES_MAX
-        })?;
-        if tag.starts_with('/') {
-            depth = depth.saturating_sub(1);
-        } else if !tag.ends_with('/') {
-            depth += 1;
-        }
-        if depth > DEPTH_MAX || attributes > ATTRIBUTES_MAX {
-            return Some(text.len() - rest.len());
-        }
-        rest = after;
+    // `convert` is recursive.
+    if let Some(deep) = document.descendants().find(|it| it.ancestors().nth(DEPTH_MAX).is_some()) {
+        let why = format!("an element is nested more than {DEPTH_MAX} deep");
+        return Err(invalid(document.text_pos_at(deep.range().start), &why));
     }
+    Ok(document)
 }
 
 fn convert(node: Node<'_, '_>, file: &Arc<str>, line: &dyn Fn(usize) -> usize) -> Element {

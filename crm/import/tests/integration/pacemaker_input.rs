@@ -35,8 +35,9 @@ fn input_past_the_limits_is_refused() {
             "20000 pairs",
         ),
         (format!("node a\ngroup g {}", names("a")), "2000 resources"),
-        (format!("<cib>{}", "<configuration>".repeat(100_000)), "64 deep"),
-        (format!("<cib{attributes}/>"), "100 attributes"),
+        (format!("<cib>{}", "<configuration>".repeat(100_000)), "too deeply nested"),
+        ("<cib>".repeat(9000) + &"</cib>".repeat(9000), "64 deep"),
+        (format!("<cib{attributes}/>"), "too many attributes"),
     ] {
         let reason = import(&text).unwrap_err().reason;
         assert!(reason.contains(limit), "{reason}");
