@@ -73,6 +73,7 @@ mod setup_slips;
 mod soak;
 mod stall_monitor;
 mod stalls;
+mod stored;
 mod stuck_disk;
 mod support;
 mod survivor;

@@ -1,0 +1,14 @@
+cluster: lab
+nodes:
+  alpha: {links: [10.77.0.1]}
+  beta: {links: [10.77.0.2]}
+heartbeat: {keepalive: 100ms, warntime: 400ms, deadtime: 1s, initdead: 5s}
+fencing: none
+groups:
+  web:
+    prefer: [alpha, beta]
+    resources: [vip: 10.77.0.102/24]
+  mail:
+    resources: [vip: 10.77.0.103/24]
+witness: 10.77.0.3
+operators: [somebody]
