@@ -57,8 +57,8 @@ pub fn blocking_holder(service: &ManagedStatus) -> Option<&NodeId> {
 #[must_use]
 pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, String)> {
     let ledger = service.ledger.as_ref()?;
-    let (Rollback { found, expected, .. }, primary) = (ledger.rollback?, &ledger.primary);
-    if ledger.chosen_position.is_some() {
+    let (Rollback { found, expected, .. }, primary) = (ledger.rollback()?, &ledger.primary);
+    if ledger.chosen_position().is_some() {
         return Some(lost_before_promotion(id, ledger));
     }
     if !ledger.data_positions.is_empty() {
@@ -89,7 +89,7 @@ pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, Stri
 /// Like [`rollback`], for a node that is to be promoted. The former primary is stopped, so its data
 /// are unknown.
 fn lost_before_promotion(id: &ServiceId, ledger: &Ledger) -> (String, String) {
-    let (chosen, former) = (&ledger.primary, ledger.former.as_ref().map_or("NODE", NodeId::as_str));
+    let (chosen, former) = (&ledger.primary, ledger.former().map_or("NODE", NodeId::as_str));
     let what = format!("the server on {chosen} lacks data that it had to have for its promotion");
     let choices = format!(
         "check what {former} still has on disk; `crm service promote {id} {former}` goes on with \

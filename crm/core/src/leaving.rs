@@ -242,8 +242,8 @@ impl Leaving {
         let mut ledgers = view.applied().into_iter().flat_map(|it| &it.record.ledgers);
         let is_awaited = ledgers.any(|(service, ledger)| {
             let copy = local.report().copies.get(service);
-            let is_outdated = copy.is_some_and(|copy| Some(copy.under) < ledger.vacant);
-            ledger.primary == *me && (ledger.former.is_some() || is_outdated)
+            let is_outdated = copy.is_some_and(|copy| ledger.is_outdated(copy));
+            ledger.primary == *me && (ledger.former().is_some() || is_outdated)
         });
         is_awaited && now.since(*self.agreed_since.get_or_insert(now)) < view.env.timing.deadtime
     }

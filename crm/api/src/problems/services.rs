@@ -7,7 +7,7 @@ use crate::replication::{
 };
 use crate::served::{commits_wait, is_served};
 use crm_core::data::compat::status::mark_reason;
-use crm_core::data::replication::{Ledger, STANDBY, Server};
+use crm_core::data::replication::{Ledger, STANDBY, Server, Term};
 use crm_core::data::stale_mark::MarkKind;
 use crm_core::data::status::{GroupStatus, ManagedStatus, ServiceStatus, Status};
 use crm_core::model::SyncMode;
@@ -28,22 +28,20 @@ pub(super) fn add(status: &Status, all: &mut Vec<ClusterProblem>) {
             .filter(|group| group.follows.as_ref().is_some_and(|follow| follow.service == *id));
         let groups: Vec<GroupId> =
             followers.clone().chain([own]).map(|group| group.id.clone()).collect();
-        let found = match &managed.ledger {
+        let found = match managed.ledger.as_ref().map(|ledger| (ledger, ledger.term())) {
             None => Some(
                 ClusterProblem::new(ProblemKind::ServiceNotSetUp { service: id.clone() })
                     .next(format!("`crm service init {id}` on the node that has the data")),
             ),
-            Some(ledger) if ledger.rollback.is_some() => {
-                rollback(id, managed).map(|(why, choices)| {
-                    ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
-                        .why(why)
-                        .next(choices)
-                })
-            }
-            Some(ledger) if ledger.vacant.is_some() => {
+            Some((_, Term::RolledBack(_))) => rollback(id, managed).map(|(why, choices)| {
+                ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
+                    .why(why)
+                    .next(choices)
+            }),
+            Some((ledger, Term::Vacant(_))) => {
                 with_older_copies(id, own, managed).or_else(|| without_primary(id, managed, ledger))
             }
-            Some(ledger) => without_standby(id, managed, ledger),
+            Some((ledger, Term::Opening | Term::Serving)) => without_standby(id, managed, ledger),
         };
         if let Some(mut found) = found {
             let says_less = |other: &mut ClusterProblem| {

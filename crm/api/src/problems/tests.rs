@@ -119,10 +119,12 @@ fn a_standby_with_every_commit_and_a_backlog_is_a_slow_failover() {
             lag_age: Some(Span::secs(60)),
             ..CopyReport::default()
         };
-        let standbys = [("beta".into(), Standby { standing, ..Standby::default() })].into();
+        let mut ledger = Ledger::new("alpha".into(), "1");
+        ledger.open(1, None);
+        ledger.standbys.insert("beta".into(), Standby { standing, ..Standby::default() });
         let managed = ManagedStatus {
             nodes: vec!["alpha".into(), "beta".into()],
-            ledger: Some(Ledger { opened: true, standbys, ..Ledger::new("alpha".into(), "1") }),
+            ledger: Some(ledger),
             copies: [("alpha".into(), primary), ("beta".into(), standby)].into(),
             max_lag_age: Span::secs(30),
             ..ManagedStatus::default()

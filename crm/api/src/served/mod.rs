@@ -4,7 +4,7 @@
 use crate::replication::stream;
 use crm_core::data::checks::Health;
 use crm_core::data::packet::GroupPhase;
-use crm_core::data::replication::{PRIMARY, Server};
+use crm_core::data::replication::{PRIMARY, Server, Term};
 use crm_core::data::status::{
     GroupStatus, ManagedStatus, NeedState, NodeState, NodeStatus, Reason, Status, UnmetNeed,
 };
@@ -94,7 +94,7 @@ pub(crate) fn failed_service<'a>(group: &'a GroupStatus, status: &Status) -> Opt
 pub(crate) fn commits_wait(managed: &ManagedStatus) -> bool {
     let Some(ledger) = &managed.ledger else { return false };
     let primary = managed.copies.get(&ledger.primary).filter(|copy| copy.server == Server::Primary);
-    let is_in_charge = primary.is_some() && ledger.vacant.is_none() && ledger.rollback.is_none();
+    let is_in_charge = primary.is_some() && matches!(ledger.term(), Term::Opening | Term::Serving);
 
     let is_away = |node: &NodeId| {
         // A primary with a score does not know whether its standbys stream.

@@ -21,11 +21,9 @@ const KNOWS_ADOPTION: u8 = 4;
 /// The version in which the coordinator restarts all servers in turn.
 const KNOWS_RESTART_RUNS: u8 = 7;
 
-/// R30: an operator may have replaced the data of a stopped service, so earlier reports must not
-/// choose its primary.
+/// R30: only new reports choose the primary of a stopped service.
 pub(super) fn check_copies_again(next: &mut Record) {
-    let stamp = next.stamp;
-    next.ledgers.values_mut().for_each(|ledger| ledger.vacant = ledger.vacant.and(Some(stamp)));
+    next.ledgers.values_mut().for_each(|ledger| ledger.outdate_reports(next.stamp));
 }
 
 pub(super) fn change_service(
@@ -59,13 +57,13 @@ pub(super) fn change_service(
             &format!("run `crm service init {id}` on the node that has the data"),
         )),
         (ServiceStep::Promote, Some(ledger))
-            if is_doubted && ledger.primary == *node && ledger.rollback.is_none() =>
+            if is_doubted && ledger.primary == *node && ledger.rollback().is_none() =>
         {
             Ok(format!("node {node} is the primary of service {id} again, with the data it has"))
         }
         (ServiceStep::Init | ServiceStep::Promote, Some(ledger))
             if ledger.primary == *node
-                && (step == ServiceStep::Init || ledger.rollback.is_none()) =>
+                && (step == ServiceStep::Init || ledger.rollback().is_none()) =>
         {
             Ok(format!(
                 "nothing to change: service {id} is already set up, with node {node} as its primary"
@@ -124,7 +122,7 @@ pub(super) fn change_service(
         }
         (ServiceStep::Promote, Some(ledger)) => {
             if let Some(owner) = owner.filter(|owner| owner != node) {
-                if ledger.rollback.is_some() {
+                if ledger.rollback().is_some() {
                     return Err(refused(
                         format!("the server of service {id} on node {owner} has to stop first"),
                         "end a maintenance with `crm maintenance off`, then try again",

@@ -119,7 +119,7 @@ fn withhold_role(
 /// A standby keeps its role without a primary only for `max_lag_age`.
 pub(super) fn end_stale_roles(ideal: &mut IdealNode, record: &Record) {
     for (id, report) in &mut ideal.report.services {
-        if record.ledgers.get(id).is_some_and(|ledger| ledger.vacant.is_some()) {
+        if record.ledgers.get(id).is_some_and(|ledger| ledger.vacancy().is_some()) {
             report.role.take_if(|role| role == STANDBY);
         }
     }

@@ -10,10 +10,10 @@
 
 use crate::data::packet::Eligibility;
 use crate::data::replication::{CopyReport, Data, LogPoint, Position, Server};
-use crate::data::replication::{Ledger, SyncState};
+use crate::data::replication::{Ledger, SyncState, Term, Vacancy};
 use crate::model::{Service, SyncMode};
 use crate::rules::Rule;
-use crate::types::id::{NodeId, Stamp};
+use crate::types::id::NodeId;
 use crm_collections::{SortedMap, SortedSet};
 
 /// The coordinator's view of a service.
@@ -29,8 +29,8 @@ pub(crate) struct Candidates<'a> {
     pub(crate) usable: SortedSet<&'a NodeId>,
     /// The primary's node is about to come online.
     pub(crate) primary_expected: bool,
-    /// An operator or a failback moves the role to another node.
-    pub(crate) moved: bool,
+    /// An operator moves the role to another node.
+    pub(crate) migrates: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,9 +57,9 @@ impl Election {
 
 impl Candidates<'_> {
     pub(crate) fn elect(&self) -> Election {
-        let primary = &self.ledger.primary;
+        let (primary, term) = (&self.ledger.primary, self.ledger.term());
         let mut election = Election::default();
-        if self.ledger.rollback.is_some() {
+        if let Term::RolledBack(_) = term {
             // R30: the restore may be deliberate, so a failover would be a guess too.
             for node in &self.service.nodes {
                 let why = format!(
@@ -72,20 +72,20 @@ impl Candidates<'_> {
             return Election { is_final: true, ..election };
         }
         election.note(primary, self.primary_defect().map_or(Ok(()), |why| Err(why.to_owned())));
-        if self.ledger.vacant.is_some() && self.has_scored_successor() {
+        if matches!(term, Term::Vacant(_)) && self.has_scored_successor() {
             election.note(primary, Err("its server has stopped, and a standby runs".to_owned()));
         }
-        match self.ledger.vacant {
-            None if self.held => {
+        match term {
+            Term::Opening | Term::Serving if self.held => {
                 self.others().for_each(|(node, copy)| election.note(node, self.ready(node, copy)));
             }
-            Some(_) if self.primary_can_open() && !self.moved => {
+            Term::Vacant(vacancy) if self.primary_can_open() && !self.is_moved(vacancy) => {
                 let why = format!("node {primary} has the newest data and can open them");
                 self.others().for_each(|(node, _)| election.note(node, Err(why.clone())));
                 election.is_final = true;
             }
-            Some(vacant) if self.all_have_reported(vacant) => {
-                self.compare(vacant, &mut election);
+            Term::Vacant(vacancy) if self.all_have_reported() => {
+                self.compare(vacancy, &mut election);
                 election.is_final = true;
             }
             // The standbys cannot stream while the primary stops, so that does not count against
@@ -93,6 +93,10 @@ impl Candidates<'_> {
             _ => self.others().for_each(|(node, _)| election.note(node, self.recorded(node))),
         }
         election
+    }
+
+    fn is_moved(&self, vacancy: Vacancy) -> bool {
+        self.migrates || vacancy.failing_back
     }
 
     fn others(&self) -> impl Iterator<Item = (&NodeId, &CopyReport)> {
@@ -126,13 +130,13 @@ impl Candidates<'_> {
 
     /// Whether every node that matters has answered since the old primary was proved to have
     /// stopped writing. Each status check has a timeout, and a failed check counts as an answer.
-    fn all_have_reported(&self, vacant: Stamp) -> bool {
+    fn all_have_reported(&self) -> bool {
         let has_successor = self.ledger.all(SyncState::InSync).next().is_some();
         // A data directory that was empty may have been filled by a restore since.
         let can_skip_primary = has_successor && self.primary_defect().is_none();
         self.copies.iter().all(|(node, copy)| {
             (**node == self.ledger.primary && can_skip_primary)
-                || copy.is_some_and(|copy| copy.under >= vacant || copy.server == Server::Starting)
+                || copy.is_some_and(|it| self.ledger.is_final(it) || it.server == Server::Starting)
         })
     }
 
@@ -189,20 +193,18 @@ impl Candidates<'_> {
     /// During a rolling upgrade the ledger cannot hold the final position, so the primary's own
     /// report counts too.
     fn lacks_final_writes(&self, copy: &CopyReport) -> bool {
-        let is_final =
-            |it: &CopyReport| self.ledger.vacant.is_some_and(|vacant| it.under >= vacant);
         let applies = self.service.checks_final_position()
-            && is_final(copy)
+            && self.ledger.is_final(copy)
             && self.primary_defect().is_none();
-        let old = self.primary_copy().filter(|old| applies && is_final(old));
+        let old = self.primary_copy().filter(|old| applies && self.ledger.is_final(old));
         self.ledger.lacks_final_writes(copy)
             || old.and_then(CopyReport::shutdown_point).is_some_and(|end| copy.ends_before(&end))
     }
 
     /// Of the nodes that may follow the old primary, those with the latest position are eligible.
-    fn compare(&self, vacant: Stamp, election: &mut Election) {
-        let old = self.primary_copy().filter(|old| old.under >= vacant);
-        let judge = |(node, copy)| (node, self.may_succeed(node, copy, old));
+    fn compare(&self, vacancy: Vacancy, election: &mut Election) {
+        let old = self.primary_copy().filter(|old| self.ledger.is_final(old));
+        let judge = |(node, copy)| (node, self.may_succeed(node, copy, old, vacancy));
         let judged: Vec<_> = self.others().map(judge).collect();
         let usable = judged.iter().filter(|(node, _)| self.usable.contains(node));
         let latest = usable.filter_map(|(node, at)| Some((*at.as_ref().ok()?, *node))).max();
@@ -210,7 +212,7 @@ impl Candidates<'_> {
         for (node, position) in judged {
             let verdict = position.and_then(|position| match latest {
                 // A score is only a preference, which a switchover overrides.
-                _ if is_scored && self.moved => Ok(()),
+                _ if is_scored && self.is_moved(vacancy) => Ok(()),
                 Some((best, other)) if is_scored && best > position => {
                     Err(format!("node {other} has a higher score"))
                 }
@@ -228,11 +230,12 @@ impl Candidates<'_> {
         node: &NodeId,
         copy: &CopyReport,
         old: Option<&CopyReport>,
+        vacancy: Vacancy,
     ) -> Result<Position, String> {
         // A promotion that never took effect has acknowledged nothing, so the primary before it
         // still has everything.
-        let in_vain = old.map_or(self.ledger.left_unpromoted, CopyReport::is_unpromoted);
-        let goes_back = in_vain && self.ledger.former.as_ref() == Some(node);
+        let in_vain = old.map_or(vacancy.left_unpromoted, CopyReport::is_unpromoted);
+        let goes_back = in_vain && self.ledger.former() == Some(node);
         let believed = copy.data == Data::Primary && !Rule::OldPrimaryRejoins.holds();
         if (goes_back || believed) && self.ledger.defect(copy).is_none() {
             return Ok(Position(u64::MAX));
@@ -246,11 +249,15 @@ impl Candidates<'_> {
                 "its log ends at {log}, but {missing} was acknowledged in its name"
             ));
         }
-        if self.has_all_writes(node, copy, old) || !Rule::InSyncIsRecorded.holds() {
+        let shutdown_point = match old {
+            Some(old) => old.shutdown_point().filter(|_| self.primary_defect().is_none()),
+            None => vacancy.shutdown_point,
+        };
+        if self.has_all_writes(node, copy, shutdown_point) || !Rule::InSyncIsRecorded.holds() {
             return Ok(position);
         }
         if self.ledger.quorum.is_some() && Rule::HoldersAreConsulted.holds() {
-            let is_final = |copy: &&CopyReport| Some(copy.under) >= self.ledger.vacant;
+            let is_final = |copy: &&CopyReport| self.ledger.is_final(copy);
             let report = |holder: &NodeId| self.copies.get(holder).copied()?.filter(is_final);
             return self.ledger.consult_holders(node, report).map(|()| position);
         }
@@ -264,11 +271,7 @@ impl Candidates<'_> {
 
     /// Whether the standby has the last record of a primary that has stopped cleanly. It then needs
     /// no entry in the ledger.
-    fn has_all_writes(&self, node: &NodeId, copy: &CopyReport, old: Option<&CopyReport>) -> bool {
-        let end = match old {
-            Some(old) => old.shutdown_point().filter(|_| self.primary_defect().is_none()),
-            None => self.ledger.shutdown_point,
-        };
+    fn has_all_writes(&self, node: &NodeId, copy: &CopyReport, end: Option<LogPoint>) -> bool {
         let has_reached = |end: LogPoint| {
             let log = copy.position.map(|position| copy.point(position));
             log.is_some_and(|log| log.timeline == end.timeline && log.contains(&end))

@@ -74,7 +74,9 @@ fn r30_a_restored_primary_stays_closed_until_the_operator_chooses_either_copy() 
     let crm = |args: &[&str]| pair.lab.node("alpha").crm(args);
     let wait_closed = || {
         pair.lab.wait("no node has the role", LIMIT, |_| {
-            pair.service().ledger.is_some_and(|ledger| ledger.vacant.and(ledger.rollback).is_some())
+            pair.service()
+                .ledger
+                .is_some_and(|ledger| ledger.vacancy().and(ledger.rollback()).is_some())
         });
     };
     // The service is stopped for the restore, and the operator goes back to the standby's data.
@@ -109,7 +111,7 @@ fn r30_a_restored_primary_stays_closed_until_the_operator_chooses_either_copy() 
         pg_ctl start -l log -o '-c restore_command=false'",
     );
     pair.lab.wait("the recovered server is seen", LIMIT, |_| {
-        pair.service().ledger.and_then(|ledger| ledger.rollback).is_some_and(|it| it.diverged)
+        pair.service().ledger.and_then(|ledger| ledger.rollback()).is_some_and(|it| it.diverged)
     });
     crm(&["maintenance", "off"]);
     wait_closed();

@@ -177,7 +177,7 @@ fn r32_a_failover_waits_for_the_only_standby_that_has_a_commit() {
         .wait("no node is promoted", LIMIT, |_| problems(&trio).contains(&"no-primary".to_owned()));
     wait_ledger(&trio, "beta has reported its final position", |service, ledger| {
         let reported = service.copies.get(&"beta".into()).map(|copy| copy.under);
-        ledger.vacant.is_some() && reported >= ledger.vacant
+        ledger.vacancy().is_some_and(|vacancy| reported >= Some(vacancy.since))
     });
     assert_eq!(trio.sql("beta", "SELECT pg_is_in_recovery(), count(*) FROM t"), "t|0");
 

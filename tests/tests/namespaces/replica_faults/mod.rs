@@ -219,7 +219,10 @@ impl Trial {
         // If the data may have been restored on purpose, the cluster waits for an operator's choice.
         self.wait("the replica's data count", LIMIT, |lab| {
             let Some(ledger) = self.service().ledger else { return false };
-            if self.kind == Kind::Mariadb && ledger.rollback.is_some() && ledger.vacant.is_some() {
+            if self.kind == Kind::Mariadb
+                && ledger.rollback().is_some()
+                && ledger.vacancy().is_some()
+            {
                 let promote = ["service", "promote", "db", replica, "--yes", "--no-wait"];
                 lab.node(replica).run("crm", &promote);
             }
@@ -232,8 +235,7 @@ impl Trial {
         self.wait("the election", LIMIT, |_| {
             let ManagedStatus { ledger, copies, .. } = self.service();
             ledger.zip(copies.get(&replica.into())).is_some_and(|(ledger, copy)| {
-                ledger.primary.as_str() == replica
-                    || ledger.vacant.is_some_and(|at| copy.under >= at)
+                ledger.primary.as_str() == replica || ledger.is_final(copy)
             })
         });
         self.lab.beats(replica, 5);

@@ -10,11 +10,8 @@ use crate::types::id::{NodeId, Stamp};
 use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
 
-/// How many promotions the record remembers.
-const PROMOTIONS_MAX: usize = 16;
-
 /// The committed facts of one service. A service has none until an operator has named its first
-/// primary.
+/// primary. The private fields make up its [`Term`](super::Term), and are explained there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ledger {
@@ -23,14 +20,9 @@ pub struct Ledger {
     /// The identifier that all copies of this database share. It is empty from an adoption until
     /// that primary has opened.
     pub system: String,
-    /// No node has held the grant since this record at the latest. Only a position that was read
-    /// under this record, or a later one, is final.
-    pub vacant: Option<Stamp>,
-    /// The primary has reported that it takes writes. Until then no other copy is changed to
-    /// follow it.
-    pub opened: bool,
-    /// The primary before this one, until this one has opened.
-    pub former: Option<NodeId>,
+    pub(super) vacant: Option<Stamp>,
+    pub(super) opened: bool,
+    pub(super) former: Option<NodeId>,
     /// The standbys that count. No other one is in sync, whatever a server says.
     pub standbys: SortedMap<NodeId, Standby>,
     /// Oldest first. The first one tells how the cluster found the service.
@@ -47,14 +39,13 @@ pub struct Ledger {
     /// `None` while a node is too old to know it, and from an operator's choice until that primary
     /// has opened.
     pub progress: Option<Progress>,
-    pub rollback: Option<Rollback>,
+    pub(super) rollback: Option<Rollback>,
     /// R32: `None` while every standby that is in sync has every acknowledged commit.
     pub quorum: Option<SyncQuorum>,
     /// How often a failback to each node has begun since that node last stayed the primary for
     /// long.
     pub failbacks: SortedMap<NodeId, u32>,
-    /// The primary was told to stop for a failback, and the role has not been granted since.
-    pub failing_back: bool,
+    pub(super) failing_back: bool,
     /// Standbys that are to restart, each with the record in which an operator asked for it.
     pub restart: SortedMap<NodeId, Stamp>,
     /// The first text that this primary's agent has published for its standbys. A restart of the
@@ -64,25 +55,15 @@ pub struct Ledger {
     /// With `sync: off` or a score: standbys that count but have stopped streaming, each with the
     /// record that noted it. The cause may be the primary's death, until it passes a later check.
     pub interrupted: SortedMap<NodeId, Stamp>,
-    /// With `sync: off` or a score: where the log of a primary ends that was stopped on purpose.
-    /// Its successor must have all of it, also after the primary's node has left. It is the start
-    /// of the log if the end is unknown.
-    pub final_position: Option<LogPoint>,
+    pub(super) final_position: Option<LogPoint>,
     /// For each other node: the primary's data position in the last record in which that node's
     /// standby counted. Empty unless the agent reports data positions.
     pub data_positions: SortedMap<NodeId, u64>,
-    /// The data position with which the primary may open after its start, because no standby has
-    /// a later one.
-    pub verified: Option<u64>,
+    pub(super) verified: Option<u64>,
     pub restart_run: Option<Box<RestartRun>>,
-    /// The data position for which the cluster has chosen this primary, until it has opened.
-    pub chosen_position: Option<u64>,
-    /// The end of the log of a primary that has stopped cleanly, and whose node has left. A standby
-    /// that has reached this point has every commit.
-    pub shutdown_point: Option<LogPoint>,
-    /// The primary's node has left before its promotion took effect, so the former primary still
-    /// has every commit.
-    pub left_unpromoted: bool,
+    pub(super) chosen_position: Option<u64>,
+    pub(super) shutdown_point: Option<LogPoint>,
+    pub(super) left_unpromoted: bool,
 }
 
 /// One promotion: which node wrote this timeline, and where the timeline left the one before.
@@ -94,17 +75,35 @@ pub struct Promotion {
     pub fork: Option<Position>,
 }
 
-/// How much of the data a standby is known to have.
+/// The cluster's view of a standby: how much of the data it is known to have. `settle` in
+/// `replication/sync_standby.rs` makes the changes.
+///
+/// A standby begins without an entry, and does not count. It gets one when it streams within the
+/// limits of lag: `Near` with `sync: off`, otherwise `Joining`. A new primary, or a change to or
+/// from `sync: off`, ends every entry. With `sync: required`, a primary without any entry makes
+/// all standbys `Joining` at once. An operator's request for a new copy resets an entry to
+/// `Joining`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SyncState {
     /// The primary waits for it, and it may still lack older commits.
+    ///
+    /// - `InSync`: it has all that was written before the wait began, and its own node confirms
+    ///   that it streams.
+    /// - No entry: it is away. With `sync: required`, only if another standby streams.
     #[default]
     Joining,
     /// The primary waits for it, and it has every acknowledged commit that no other member of a
-    /// [`SyncQuorum`] has.
+    /// [`SyncQuorum`] has. It may take over.
+    ///
+    /// - `Joining`: the primary's setting no longer names it, it lacks what was acknowledged in its
+    ///   name, or another replica uses that name (R29).
+    /// - No entry: as from `Joining`.
     InSync,
     /// With `sync: off`: it was connected and within the limits of lag at the primary's last check.
+    /// It may take over, and lose the last commits.
+    ///
+    /// - No entry: it lags or is disconnected while the primary runs, or R29 refutes it as above.
     Near,
 }
 
@@ -140,12 +139,6 @@ impl Ledger {
         self.standbys.keys().filter(move |node| self.standing(node) == Some(standing))
     }
 
-    /// Whether the primary has opened and holds the grant.
-    #[must_use]
-    pub fn is_served(&self) -> bool {
-        self.opened && self.vacant.is_none()
-    }
-
     /// A standby also starts while there is no primary, because it may have to become one.
     pub(crate) fn lets_standby_start(&self, copy: &CopyReport) -> bool {
         self.is_served() || copy.data == Data::Standby
@@ -168,13 +161,7 @@ impl Ledger {
     /// Whether a check made after the primary's stop shows that this standby lacks some of its log.
     #[must_use]
     pub fn lacks_final_writes(&self, copy: &CopyReport) -> bool {
-        self.vacant.is_some_and(|vacant| copy.under >= vacant)
-            && self.final_position.is_some_and(|end| copy.ends_before(&end))
-    }
-
-    /// R30: an operator may have restored the primary's data, so older ones are no sign of a crash.
-    pub(crate) fn allow_for_restore(&mut self) {
-        self.final_position.get_or_insert_default();
+        self.is_final(copy) && self.final_position.is_some_and(|end| copy.ends_before(&end))
     }
 
     /// Whether a standby that no longer counts has yet to regain the data that it once had.
@@ -190,58 +177,6 @@ impl Ledger {
         let name =
             |(node, since): (&NodeId, _)| (node.clone(), format!("{:.40}@{since}", node.as_str()));
         self.names.iter().map(name).collect()
-    }
-
-    /// An operator has decided that the data on `node` count, whatever they lack.
-    pub(crate) fn force(&mut self, node: &NodeId, service: &Service, since: Stamp) {
-        let restored = self.rollback.take().map(|_| self.primary.clone());
-        let has_positions = !self.data_positions.is_empty() || self.chosen_position.is_some();
-        self.hand_to(node, service, since);
-        (self.progress, self.chosen_position) = (None, None);
-        // If this promotion fails, no position is left to check the former primary's data against.
-        self.former.take_if(|_| has_positions);
-        let Some(restored) = restored else { return };
-        // A restore forks the history within one timeline, which no rewind can undo.
-        self.former = None;
-        let others = service.nodes.iter().filter(|other| *other != node);
-        for other in others.filter(|other| restored == *node || restored == **other) {
-            self.renew.insert(other.clone(), since);
-            self.names.insert(other.clone(), since);
-        }
-    }
-
-    /// An operator has replaced the data on `node`, and every other node has to copy them. The last
-    /// report may be older than that work, so the system identifier is taken from the primary
-    /// when it opens.
-    pub(crate) fn adopt(&mut self, node: &NodeId, service: &Service, since: Stamp) {
-        self.hand_to(node, service, since);
-        self.system.clear();
-        (self.former, self.progress, self.rollback) = (None, None, None);
-        self.chosen_position = None;
-        for other in service.nodes.iter().filter(|other| *other != node) {
-            self.renew.insert(other.clone(), since);
-            self.names.insert(other.clone(), since);
-        }
-    }
-
-    /// The data on `node` count from now on. Every standby has to catch up with them anew.
-    pub(crate) fn hand_to(&mut self, node: &NodeId, service: &Service, since: Stamp) {
-        self.former = Some(std::mem::replace(&mut self.primary, node.clone()));
-        (self.opened, self.published) = (false, None);
-        self.forget_last_report();
-        let acknowledged = self.progress.take().and_then(|mut old| old.acknowledged.remove(node));
-        self.progress = acknowledged.map(|written| Progress::new(since, written));
-        self.renew.remove(node);
-        self.standbys.clear();
-        self.interrupted.clear();
-        self.data_positions.clear();
-        (self.quorum, self.final_position, self.verified) = (None, None, None);
-        self.require_a_standby(service, since);
-    }
-
-    /// Drops what the primary's node reported when it left, because its data may change again.
-    pub(crate) fn forget_last_report(&mut self) {
-        (self.shutdown_point, self.left_unpromoted) = (None, false);
     }
 
     /// Whether these data are those of a primary that stopped cleanly, and whose successor has
@@ -270,15 +205,12 @@ impl Ledger {
         self.promotions.last().is_some_and(|it| it.timeline >= timeline && it.node != self.primary)
     }
 
-    /// Notes that the primary takes writes, and on which timeline.
-    pub(crate) fn open(&mut self, timeline: u32, fork: Option<Position>) {
-        (self.opened, self.former, self.chosen_position) = (true, None, None);
-        let promotion = Promotion { node: self.primary.clone(), timeline, fork };
-        if self.promotions.last() != Some(&promotion) {
-            self.promotions.push(promotion);
+    /// The same ledger without what changes with every write.
+    pub(crate) fn without_positions(&self) -> Ledger {
+        let mut ledger = Ledger { progress: None, ..self.clone() };
+        for position in ledger.data_positions.values_mut() {
+            *position = (*position).min(SOME_DATA + 1);
         }
-        if self.promotions.len() > PROMOTIONS_MAX {
-            self.promotions.remove(0);
-        }
+        ledger
     }
 }

@@ -1,6 +1,7 @@
 //! What the record and the reports say about managed services.
 //!
 //! - `ledger`: the record's facts about the service.
+//! - `term`: the states of its primary, and the changes between them.
 //! - `replica_report`: each node's report about its copy of the data.
 //! - `settings_report`: the part of that report about the server's settings.
 //! - `restart_run`: how far `crm service restart` has come.
@@ -14,6 +15,7 @@ mod replica_report;
 mod restart_run;
 mod settings_report;
 mod sync_quorum;
+mod term;
 
 pub use ledger::{Ledger, Promotion, Standby, SyncState};
 pub use progress::{LogPoint, Progress, Rollback};
@@ -23,6 +25,7 @@ pub use restart_run::{RestartMethod, RestartRun, ServerRestart};
 pub use settings_report::SettingsReport;
 pub(crate) use sync_quorum::SyncOrder;
 pub use sync_quorum::SyncQuorum;
+pub use term::{Term, Vacancy};
 
 /// The data position of a copy whose age is unknown, such as one that has not followed this primary
 /// yet. Only an empty copy is known to have less.

@@ -124,7 +124,7 @@ fn last_writer<'a>(scene: Scene<'a>, next: &'a Record, group: &Group) -> Option<
     if let Some(service) = scene.cluster.managed_by(&group.id) {
         // A successor that has not opened has written nothing.
         let ledger = next.ledgers.get(&service.id)?;
-        let former = ledger.former.as_ref().filter(|_| !ledger.opened);
+        let former = ledger.former();
         let is_in_standby = |node: &&NodeId| next.intents.standby.contains(*node);
         return former.filter(is_in_standby).or(Some(&ledger.primary));
     }

@@ -8,7 +8,7 @@
 use super::{CopyReports, Situations};
 use crate::data::record::{GrantState, Record};
 use crate::data::replication::{
-    CopyReport, Data, Ledger, LogPoint, Position, Rollback, SOME_DATA, Server,
+    CopyReport, Data, Ledger, LogPoint, Position, Rollback, SOME_DATA, Server, Term,
 };
 use crate::data::status::event::EventData;
 use crate::model::{Service, SyncMode};
@@ -23,23 +23,19 @@ pub(super) fn check_data_positions(
     copies: &CopyReports<'_>,
     nodes: &Situations,
 ) -> Option<EventData> {
-    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.opened)?;
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.has_opened())?;
     ledger.data_positions.retain(|node, _| service.nodes.contains(node));
     let is_stopped = next.intents.stops(&service.group_id());
-    if is_stopped && ledger.vacant.is_some() && !ledger.data_positions.is_empty() {
+    if is_stopped && ledger.vacancy().is_some() && !ledger.data_positions.is_empty() {
         ledger.allow_for_restore();
     }
-    if ledger.rollback.is_some() {
-        resolve_rollback(next, service, copies);
+    if let Term::RolledBack(rollback) = ledger.term() {
+        resolve_rollback(next, service, copies, rollback.found.position.0);
         return None;
     }
 
     let primary = copies.get(&ledger.primary).copied().flatten();
-    // A verified position counts only while the primary still waits to open with exactly that one.
-    let starting = primary.filter(|copy| copy.server == Server::Standby);
-    if starting.and_then(|copy| copy.data_position) != ledger.verified {
-        ledger.verified = None;
-    }
+    ledger.expire_verification(primary);
 
     let primary = primary?;
     if !is_stopped && shows_replaced_data(ledger, primary) {
@@ -56,7 +52,7 @@ pub(super) fn check_data_positions(
     if primary.server == Server::Primary {
         remember(ledger, service, found);
     }
-    if primary.server != Server::Standby || ledger.verified.is_some() {
+    if primary.server != Server::Standby || ledger.is_verified(found) {
         return None;
     }
 
@@ -73,7 +69,7 @@ pub(super) fn check_data_positions(
 
     let (expected, _) = newest_standby(ledger, copies)?;
     if found >= expected {
-        ledger.verified = Some(found);
+        ledger.verify(found);
         return None;
     }
     Some(note_rollback(ledger, service, found, expected))
@@ -85,8 +81,8 @@ pub(super) fn check_chosen_position(
     service: &Service,
     copies: &CopyReports<'_>,
 ) -> Option<EventData> {
-    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback.is_none())?;
-    let expected = ledger.chosen_position?;
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback().is_none())?;
+    let expected = ledger.chosen_position()?;
     let grant = next.grants.get(&service.group_id())?;
     let chosen = copies.get(&ledger.primary).copied().flatten()?;
     let is_current = chosen.server == Server::Standby && chosen.under >= grant.since;
@@ -96,8 +92,7 @@ pub(super) fn check_chosen_position(
 
 fn note_rollback(ledger: &mut Ledger, service: &Service, found: u64, expected: u64) -> EventData {
     let point = |at| LogPoint { position: Position(at), ..LogPoint::default() };
-    ledger.rollback =
-        Some(Rollback { found: point(found), expected: point(expected), diverged: false });
+    ledger.roll_back(Rollback { found: point(found), expected: point(expected), diverged: false });
     EventData::PrimaryRolledBack {
         node: ledger.primary.clone(),
         service: service.id.clone(),
@@ -116,14 +111,14 @@ fn remember(ledger: &mut Ledger, service: &Service, position: u64) {
     for node in ledger.standbys.keys() {
         ledger.data_positions.insert(node.clone(), position);
     }
-    ledger.final_position = None;
+    ledger.forget_final_position();
 }
 
 /// A stopped primary reports a position only if its files are not those that it has served.
 fn shows_replaced_data(ledger: &Ledger, primary: &CopyReport) -> bool {
     primary.server == Server::Stopped
         && primary.data_position == Some(SOME_DATA)
-        && Some(primary.under) >= ledger.vacant
+        && !ledger.is_outdated(primary)
 }
 
 fn is_about_to_run(copy: &CopyReport) -> bool {
@@ -142,15 +137,20 @@ fn newest_standby(ledger: &Ledger, copies: &CopyReports<'_>) -> Option<(u64, Nod
     ledger.data_positions.iter().map(position).max()
 }
 
-/// Ends a rollback where no operator has to choose.
-fn resolve_rollback(next: &mut Record, service: &Service, copies: &CopyReports<'_>) -> Option<()> {
+/// Ends a rollback to the data position `found`, unless an operator has to choose.
+fn resolve_rollback(
+    next: &mut Record,
+    service: &Service,
+    copies: &CopyReports<'_>,
+    found: u64,
+) -> Option<()> {
     let group = service.group_id();
     let ledger = next.ledgers.get(&service.id)?;
-    let found = ledger.vacant.and(ledger.rollback)?.found.position.0;
+    let vacancy = ledger.vacancy()?;
     let (newest, node) = newest_standby(ledger, copies)?;
 
     // No crash explains these older data, so an operator may have restored them.
-    let may_be_deliberate = found > 0 && ledger.final_position.is_some();
+    let may_be_deliberate = found > 0 && vacancy.final_position.is_some();
 
     // The data of a stopped service may be replaced. Its next start compares them again.
     let chosen = if newest <= found || next.intents.stops(&group) {
@@ -162,10 +162,9 @@ fn resolve_rollback(next: &mut Record, service: &Service, copies: &CopyReports<'
     };
 
     let ledger = next.ledgers.get_mut(&service.id)?;
-    ledger.rollback = None;
+    ledger.end_rollback();
     if chosen != ledger.primary {
-        ledger.hand_to(&chosen, service, next.stamp);
-        ledger.chosen_position = Some(newest);
+        ledger.choose(&chosen, newest, service, next.stamp);
     }
     forget_failures(next, &group, &chosen);
     Some(())
@@ -178,12 +177,13 @@ pub(super) fn replace_broken_primary(
     service: &Service,
     copies: &CopyReports<'_>,
 ) -> Option<()> {
-    let ledger = next.ledgers.get(&service.id).filter(|it| it.opened && it.rollback.is_none())?;
+    let ledger = next.ledgers.get(&service.id).filter(|it| it.has_opened())?;
+    let Term::Vacant(vacancy) = ledger.term() else { return None };
     let primary = copies.get(&ledger.primary).copied().flatten()?;
     let is_broken = primary.server == Server::Stopped
-        && primary.under >= ledger.vacant?
+        && ledger.is_final(primary)
         && (primary.unfit.is_some() || ledger.defect(primary).is_some());
-    let has_crashed = service.sync == SyncMode::Off && ledger.final_position.is_none();
+    let has_crashed = service.sync == SyncMode::Off && vacancy.final_position.is_none();
 
     let (newest, node) = newest_standby(ledger, copies)?;
     let standby = copies.get(&node).copied().flatten()?;
@@ -198,8 +198,7 @@ pub(super) fn replace_broken_primary(
 
     can_take_over(next, service, copies, &node).then_some(())?;
     let ledger = next.ledgers.get_mut(&service.id)?;
-    ledger.hand_to(&node, service, next.stamp);
-    ledger.chosen_position = Some(newest);
+    ledger.choose(&node, newest, service, next.stamp);
     forget_failures(next, &service.group_id(), &node);
     Some(())
 }
@@ -213,7 +212,7 @@ fn can_take_over(
 ) -> bool {
     let Some(ledger) = next.ledgers.get(&service.id) else { return false };
     let has_answered = copies.get(node).copied().flatten().is_some_and(|copy| {
-        let is_current = Some(copy.under) >= ledger.vacant || copy.server == Server::Starting;
+        let is_current = !ledger.is_outdated(copy) || copy.server == Server::Starting;
         copy.data_position.is_some() && is_current
     });
     has_answered

@@ -6,7 +6,7 @@ use super::primary_report::note_primary_report;
 use super::{CopyReports, Replicas, Situations};
 use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
-use crate::data::replication::{CopyReport, Data, Ledger, Progress, SOME_DATA, Server};
+use crate::data::replication::{CopyReport, Data, Ledger, Progress, Server, Term};
 use crate::data::status::event::{Event, EventData};
 use crate::model::{Cluster, Service};
 use crate::outbox::Outbox;
@@ -142,11 +142,7 @@ fn forget_dropped_ledgers(scene: Scene<'_>, next: &mut Record) {
 pub(crate) fn ledgers_differ(current: &Record, next: &Record) -> bool {
     let comparable = |(id, ledger): (&ServiceId, &Ledger)| {
         let milestone = ledger.progress.as_ref().map(Progress::milestone);
-        let mut ledger = Ledger { progress: None, ..ledger.clone() };
-        for position in ledger.data_positions.values_mut() {
-            *position = (*position).min(SOME_DATA + 1);
-        }
-        (id.clone(), milestone, ledger)
+        (id.clone(), milestone, ledger.without_positions())
     };
     !current.ledgers.iter().map(comparable).eq(next.ledgers.iter().map(comparable))
 }
@@ -171,19 +167,23 @@ fn note_rollback(
     let ledger = next.ledgers.get_mut(&service.id)?;
     let since = ledger.progress.as_ref()?.since;
     let copy = copies.get(&ledger.primary)?.filter(|copy| copy.under >= since)?;
-    // A rollback that has diverged stays. Any other follows the primary's report.
-    let before = ledger.rollback;
-    ledger.rollback = before.filter(|rollback| rollback.diverged).or(copy.rollback);
-    if before.is_some() {
-        return None;
+    match (ledger.term(), copy.rollback) {
+        // A rollback that has diverged stays. Any other follows the primary's report.
+        (Term::RolledBack(known), _) if known.diverged => {}
+        (Term::RolledBack(_), Some(rollback)) => ledger.roll_back(rollback),
+        (Term::RolledBack(_), None) => ledger.end_rollback(),
+        (_, Some(rollback)) => {
+            ledger.roll_back(rollback);
+            return Some(EventData::PrimaryRolledBack {
+                node: ledger.primary.clone(),
+                service: service.id.clone(),
+                found: rollback.found.to_string(),
+                expected: rollback.expected.to_string(),
+            });
+        }
+        (_, None) => {}
     }
-    let rollback = ledger.rollback?;
-    Some(EventData::PrimaryRolledBack {
-        node: ledger.primary.clone(),
-        service: service.id.clone(),
-        found: rollback.found.to_string(),
-        expected: rollback.expected.to_string(),
-    })
+    None
 }
 
 /// R20: the recorded primary is no longer in doubt when every other copy is back and shows that it
@@ -242,7 +242,7 @@ fn note_primary_stop(next: &mut Record, service: &Service, copies: &CopyReports<
     let Some(ledger) = next.ledgers.get_mut(&service.id) else { return };
     let group = service.group_id();
     let state = next.grants.get(&group).map(|grant| grant.state);
-    if !service.checks_final_position() || !ledger.opened || state == Some(GrantState::Held) {
+    if !service.checks_final_position() || !ledger.has_opened() || state == Some(GrantState::Held) {
         return;
     }
 
@@ -252,16 +252,14 @@ fn note_primary_stop(next: &mut Record, service: &Service, copies: &CopyReports<
         next.failures.get(&group).is_some_and(|nodes| nodes.contains_key(&ledger.primary));
     let is_planned = state == Some(GrantState::Ending) && !has_failed;
     // R30: a restore begins with an empty directory, and its last report may outlast the stop.
-    let may_be_restoring = next.intents.stops(&group)
-        || ledger.rollback.is_some()
-        || Some(primary.under) < ledger.vacant;
-    if ledger.defect(primary).is_some() {
-        ledger.final_position.take_if(|_| !may_be_restoring);
-    } else if primary.server == Server::Primary {
-        ledger.final_position = None;
-    } else if primary.server == Server::Stopped {
-        let unclean_end = if is_planned { primary.end.map(|end| primary.point(end)) } else { None };
-        ledger.final_position = primary.shutdown_point().or(unclean_end).or(ledger.final_position);
+    let may_be_restoring =
+        next.intents.stops(&group) || ledger.rollback().is_some() || ledger.is_outdated(primary);
+    let unclean_end = primary.end.filter(|_| is_planned).map(|end| primary.point(end));
+    match (ledger.defect(primary), primary.server, primary.shutdown_point().or(unclean_end)) {
+        (Some(_), ..) if may_be_restoring => {}
+        (Some(_), ..) | (None, Server::Primary, _) => ledger.forget_final_position(),
+        (None, Server::Stopped, Some(end)) => ledger.note_final_position(end),
+        (None, ..) => {}
     }
 
     // Without a position, an interrupted standby cannot show that it has everything.
@@ -284,7 +282,7 @@ fn note_last_report(
     let Some(ledger) = next.ledgers.get_mut(&service.id) else { return };
     let stop_ordered = match next.grants.get(&service.group_id()) {
         Some(grant) => (grant.state == GrantState::Ending).then_some(grant.since),
-        None => ledger.vacant,
+        None => ledger.vacancy().map(|vacancy| vacancy.since),
     };
     let Some(primary) = copies.get(&ledger.primary).copied().flatten() else { return };
     if stop_ordered.is_none_or(|ordered| primary.under < ordered) {
@@ -294,11 +292,11 @@ fn note_last_report(
     let is_final = primary.server == Server::Stopped
         && ledger.defect(primary).is_none()
         && next.intents.leaving.contains(&ledger.primary);
-    ledger.shutdown_point = primary.shutdown_point().filter(|_| is_final);
-    ledger.left_unpromoted = is_final
-        && ledger.former.is_some()
-        && primary.is_unpromoted()
-        && view.all_understand(KNOWS_UNPROMOTED);
+    let is_unpromoted = primary.is_unpromoted() && view.all_understand(KNOWS_UNPROMOTED);
+    match is_final {
+        true => ledger.keep_last_report(primary, is_unpromoted),
+        false => ledger.forget_last_report(),
+    }
 }
 
 /// R29: records the position for which a standby has just been chosen. Its node confirms that
@@ -314,9 +312,7 @@ pub(crate) fn note_chosen_positions(scene: Scene<'_>, next: &mut Record) {
         if scene.view.all_understand(KNOWS_DATA_POSITIONS) {
             // A Redis may be set to refuse all reads while it has no primary.
             let reported = standby.and_then(|copy| copy.data_position);
-            let position = reported.or(ledger.data_positions.get(chosen).copied());
-            // After a failed promotion, the former primary needs what its successor had.
-            ledger.chosen_position = position.max(ledger.chosen_position);
+            ledger.expect_position(reported.or(ledger.data_positions.get(chosen).copied()));
         }
 
         let standby = standby.filter(|copy| copy.log().is_some());
@@ -335,22 +331,9 @@ pub(crate) fn note_chosen_positions(scene: Scene<'_>, next: &mut Record) {
 pub(crate) fn note_grants(next: &mut Record, cluster: &Cluster) {
     for service in cluster.managed() {
         let Some(ledger) = next.ledgers.get_mut(&service.id) else { continue };
-        let Some(grant) = next.grants.get(&service.group_id()) else {
-            ledger.vacant.get_or_insert(next.stamp);
-            continue;
-        };
-        ledger.vacant = None;
-        ledger.failing_back &= grant.state != GrantState::Held;
-        if grant.state == GrantState::Held {
-            ledger.forget_last_report();
-        }
-        // Until the primary serves, the check of its data position needs to know of a clean stop.
-        let is_checked = !ledger.data_positions.is_empty();
-        if grant.state == GrantState::Held && !is_checked {
-            ledger.final_position = None;
-        }
-        if grant.owner != ledger.primary {
-            ledger.hand_to(&grant.owner, service, next.stamp);
+        match next.grants.get(&service.group_id()) {
+            Some(grant) => ledger.grant(grant, service, next.stamp),
+            None => ledger.vacate(next.stamp),
         }
     }
 }
@@ -379,8 +362,7 @@ fn elect(
         usable: usable.collect(),
         copies,
         primary_expected: matches!(primary, Some(NodeSituation::Joining | NodeSituation::Awaited)),
-        moved: ledger.failing_back
-            || intents.pins.get(&group).is_some_and(|node| *node != ledger.primary),
+        migrates: intents.pins.get(&group).is_some_and(|node| *node != ledger.primary),
     };
     candidates.elect()
 }

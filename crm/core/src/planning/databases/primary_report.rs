@@ -1,8 +1,8 @@
-//! Takes the report of a serving primary into its ledger: the promotion, and the standbys that count.
+//! Takes a serving primary's report into its ledger: the promotion, and the standbys that count.
 
 use super::{CopyReports, Replicas, Situations};
 use crate::data::record::{GrantState, Record};
-use crate::data::replication::{CopyReport, Ledger, Progress, Server, Stream, SyncState};
+use crate::data::replication::{CopyReport, Ledger, Progress, Server, Stream, SyncState, Term};
 use crate::data::status::event::EventData;
 use crate::model::{Service, SyncMode};
 use crate::placement::NodeSituation;
@@ -22,13 +22,13 @@ pub(super) fn note_primary_report(
 ) -> Option<Vec<EventData>> {
     let group = service.group_id();
     let grant = next.grants.get(&group).filter(|grant| grant.state == GrantState::Held)?;
-    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback.is_none())?;
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback().is_none())?;
     let copy_of = |node: &NodeId| copies.get(node).copied().flatten();
     let primary = copy_of(&ledger.primary)
         .filter(|copy| copy.server == Server::Primary && copy.under >= grant.since)?;
 
     let mut events = Vec::new();
-    if !ledger.opened {
+    if ledger.term() == Term::Opening {
         events.push(note_promotion(ledger, service, copies, primary, next.stamp)?);
     }
     if upgraded && ledger.progress.is_none() {
@@ -164,7 +164,6 @@ fn note_promotion(
     }
 
     ledger.open(timeline, primary.fork);
-    ledger.progress = None;
     let (node, position) = (ledger.primary.clone(), primary.fork.map(|fork| fork.to_string()));
     Some(EventData::Promoted { node, service: service.id.clone(), timeline, position })
 }

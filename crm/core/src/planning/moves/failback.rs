@@ -124,7 +124,9 @@ impl Moves {
             }
             let Some(choice) = placement.groups().get(&group) else { continue };
             // Without this, the old primary would be elected again. A migration has its pin.
-            ledger.failing_back |= !matches!(choice.step, None | Some(StepCause::Migration(_)));
+            if !matches!(choice.step, None | Some(StepCause::Migration(_))) {
+                ledger.begin_failback();
+            }
             if let (Some(StepCause::Failback), Some(node)) = (&choice.step, &choice.node) {
                 let count = ledger.failbacks.entry(node.clone()).or_default();
                 *count = count.saturating_add(1);

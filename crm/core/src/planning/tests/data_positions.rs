@@ -3,7 +3,7 @@
 use super::fixture::{COMMITTED, Case, Fixture, START};
 use crate::data::record::GrantState::Held;
 use crate::data::replication::{
-    CopyReport, Data, Ledger, LogPoint, Position, SOME_DATA, Server, Standby, Stream, SyncState,
+    CopyReport, Data, Ledger, Position, SOME_DATA, Server, Standby, Stream, SyncState,
 };
 use crate::model::SyncMode;
 use crate::outbox::Outbox;
@@ -16,14 +16,14 @@ fn restarted() -> Fixture {
     let layout = "device a b c | db@a,b:sync=off";
     let mut fixture = Fixture::new(layout);
     // A field that is in use shows that all nodes understand it.
-    fixture.commit(layout, |it| it.ledgers.entry("other".into()).or_default().verified = Some(1));
+    fixture.commit(layout, |it| {
+        it.ledgers.entry("other".into()).or_default().expect_position(Some(1))
+    });
     fixture.grant("db", "a", Held);
-    *ledger(&mut fixture) = Ledger {
-        opened: true,
-        standbys: [("b".into(), Standby { standing: SyncState::Near, since: COMMITTED })].into(),
-        data_positions: [("b".into(), 200)].into(),
-        ..Ledger::new("a".into(), "one")
-    };
+    *ledger(&mut fixture) = Ledger::serving("a", "one");
+    let near = Standby { standing: SyncState::Near, since: COMMITTED };
+    ledger(&mut fixture).standbys = [("b".into(), near)].into();
+    ledger(&mut fixture).data_positions = [("b".into(), 200)].into();
     for (name, position) in [("a", 100), ("b", 300)] {
         *copy(&mut fixture, name) = CopyReport {
             under: COMMITTED,
@@ -79,8 +79,9 @@ fn r30_a_primary_opens_only_if_no_standby_has_newer_data() {
         let mut fixture = restarted();
         change(&mut fixture);
         let ledger = plan(&mut fixture);
-        assert_eq!(ledger.verified.is_some(), opens, "{what}");
-        assert_eq!(ledger.rollback.is_some(), is_rolled_back, "{what}");
+        let found = copy(&mut fixture, "a").data_position.expect("a position");
+        assert_eq!(ledger.is_verified(found), opens, "{what}");
+        assert_eq!(ledger.rollback().is_some(), is_rolled_back, "{what}");
     }
 }
 
@@ -102,7 +103,7 @@ fn r30_a_primary_does_not_wait_for_a_standby_that_takes_a_new_copy() {
             let standby = copy(fixture, "b");
             (standby.server, standby.data_position) = (Server::Starting, None);
             change(fixture);
-            assert_eq!(plan(fixture).verified.is_some(), opens && is_complete, "{what}, {found}");
+            assert_eq!(plan(fixture).is_verified(found), opens && is_complete, "{what}, {found}");
         }
     }
 }
@@ -111,7 +112,7 @@ fn r30_a_primary_does_not_wait_for_a_standby_that_takes_a_new_copy() {
 fn stopped() -> Fixture {
     let mut fixture = restarted();
     fixture.next.grants.clear();
-    ledger(&mut fixture).vacant = Some(COMMITTED);
+    ledger(&mut fixture).vacate(COMMITTED);
     let primary = copy(&mut fixture, "a");
     (primary.server, primary.data_position) = (Server::Stopped, None);
     fixture
@@ -137,12 +138,12 @@ fn r30_a_restore_of_a_stopped_service_waits_for_a_choice_and_a_lost_disk_does_no
             let primary = copy(fixture, "a");
             (primary.server, primary.data) = (Server::Standby, Data::Standby);
             (primary.data_position, primary.under) = (Some(found), COMMITTED);
-            assert!(plan(fixture).rollback.is_some());
+            assert!(plan(fixture).rollback().is_some());
 
             fixture.next.grants.clear();
-            ledger(fixture).vacant = Some(COMMITTED);
+            ledger(fixture).vacate(COMMITTED);
             let ledger = plan(fixture);
-            let chosen = ledger.rollback.is_none().then_some(ledger.primary.as_str());
+            let chosen = ledger.rollback().is_none().then_some(ledger.primary.as_str());
             assert_eq!(chosen, expected, "{stopped_at:?}, {found}");
         }
     }
@@ -163,24 +164,24 @@ fn r30_a_primary_that_is_still_empty_at_the_start_was_not_restored() {
 #[test]
 fn r30_replaced_files_wait_for_a_choice_even_after_a_crash() {
     let fixture = &mut stopped();
-    assert!(plan(fixture).rollback.is_none());
+    assert!(plan(fixture).rollback().is_none());
 
     copy(fixture, "a").data_position = Some(SOME_DATA);
     plan(fixture);
-    assert!(plan(fixture).rollback.is_some());
+    assert!(plan(fixture).rollback().is_some());
 
     // The operator begins the restore again.
     let primary = copy(fixture, "a");
     (primary.data, primary.data_position) = (Data::Empty, None);
     plan(fixture);
-    assert!(plan(fixture).rollback.is_some());
+    assert!(plan(fixture).rollback().is_some());
 }
 
 #[test]
 fn r30_the_newer_standby_takes_over_unless_the_restore_may_be_deliberate() {
     let cases: [(Case, Option<&str>); 5] = [
         (("after a crash", |_| {}), Some("b")),
-        (("after a clean stop", |s| ledger(s).final_position = Some(LogPoint::default())), None),
+        (("after a clean stop", |s| ledger(s).allow_for_restore()), None),
         (("it was disconnected", |s| ledger(s).standbys.clear()), None),
         (("it is silent", |s| s.peer("b").alive = false), None),
         (("it returns with less", |s| copy(s, "b").data_position = Some(50)), Some("a")),
@@ -189,15 +190,15 @@ fn r30_the_newer_standby_takes_over_unless_the_restore_may_be_deliberate() {
         let mut fixture = restarted();
         plan(&mut fixture);
         fixture.next.grants.clear();
-        ledger(&mut fixture).vacant = Some(COMMITTED);
+        ledger(&mut fixture).vacate(COMMITTED);
         change(&mut fixture);
         let ledger = plan(&mut fixture);
         assert_eq!(
-            ledger.rollback.is_none().then_some(ledger.primary.as_str()),
+            ledger.rollback().is_none().then_some(ledger.primary.as_str()),
             expected,
             "{what}"
         );
-        assert_eq!(ledger.chosen_position, (expected == Some("b")).then_some(300), "{what}");
+        assert_eq!(ledger.chosen_position(), (expected == Some("b")).then_some(300), "{what}");
     }
 }
 
@@ -213,7 +214,7 @@ fn r29_a_standby_that_was_chosen_without_a_position_needs_the_recorded_one() {
         note_chosen_positions(scene, next);
 
         copy(fixture, "b").data_position = Some(later);
-        assert_eq!(plan(fixture).rollback.is_some(), is_refused, "{when_chosen:?}, {later}");
+        assert_eq!(plan(fixture).rollback().is_some(), is_refused, "{when_chosen:?}, {later}");
     }
 }
 
@@ -236,7 +237,7 @@ fn r29_after_a_failed_promotion_the_former_primary_needs_the_data_of_its_success
 
         let former = copy(fixture, "a");
         (former.data_position, former.under) = (Some(later), COMMITTED);
-        assert_eq!(plan(fixture).rollback.is_some(), is_refused, "{when_chosen:?}, {later}");
+        assert_eq!(plan(fixture).rollback().is_some(), is_refused, "{when_chosen:?}, {later}");
     }
 }
 
@@ -248,7 +249,7 @@ fn r29_an_operators_choice_is_not_undone_in_favour_of_data_that_cannot_be_checke
         let ledger = ledger(fixture);
         ledger.data_positions.retain(|_, _| has_positions);
         ledger.force(&"b".into(), &service, COMMITTED);
-        assert_eq!(ledger.former.is_some(), may_go_back);
+        assert_eq!(ledger.former().is_some(), may_go_back);
     }
 }
 
@@ -329,7 +330,7 @@ fn r30_a_standby_that_has_restarted_replaces_only_a_crashed_primary_that_cannot_
     let cases: [(Case, &str); 7] = [
         (("its start has failed", |_| {}), "b"),
         (("it has not tried to start", |s| copy(s, "a").unfit = None), "a"),
-        (("it was stopped cleanly", |s| ledger(s).final_position = Some(LogPoint::default())), "a"),
+        (("it was stopped cleanly", |s| ledger(s).allow_for_restore()), "a"),
         (("the standby was disconnected", |s| ledger(s).standbys.clear()), "a"),
         (("the standby was restored", |s| copy(s, "b").data_position = Some(150)), "a"),
         (("the standby has a fault", |s| copy(s, "b").problem = Some("full".into())), "a"),
@@ -338,7 +339,7 @@ fn r30_a_standby_that_has_restarted_replaces_only_a_crashed_primary_that_cannot_
     for ((what, change), expected) in cases {
         let fixture = &mut restarted();
         fixture.next.grants.clear();
-        ledger(fixture).vacant = Some(COMMITTED);
+        ledger(fixture).vacate(COMMITTED);
         copy(fixture, "a").server = Server::Stopped;
         ["a", "b"].into_iter().for_each(|node| copy(fixture, node).unfit = Some("why".into()));
         change(fixture);

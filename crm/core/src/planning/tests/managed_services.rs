@@ -22,7 +22,7 @@ const SERVED: &str = "device a b c | db@a,b,c:sync=required";
 fn served() -> Fixture {
     let mut fixture = Fixture::new(SERVED);
     fixture.grant("db", "a", Held);
-    *ledger(&mut fixture) = Ledger { opened: true, ..Ledger::new("a".into(), "one") };
+    *ledger(&mut fixture) = Ledger::serving("a", "one");
 
     let looked = CopyReport {
         under: COMMITTED,
@@ -89,11 +89,11 @@ fn promotion_counts_only_once_the_server_was_primary_under_its_grant() {
         (Server::Standby, COMMITTED, false),
     ] {
         let mut fixture = served();
-        ledger(&mut fixture).opened = false;
+        *ledger(&mut fixture) = Ledger::new("a".into(), "one");
         let seen = copy(&mut fixture, "a");
         (seen.server, seen.under) = (server, under);
         elect(&mut fixture);
-        assert_eq!(ledger(&mut fixture).opened, opened, "{server:?} under {under}");
+        assert_eq!(ledger(&mut fixture).has_opened(), opened, "{server:?} under {under}");
     }
 }
 
@@ -140,7 +140,7 @@ fn a_standby_must_stream_to_be_chosen_only_while_the_primary_holds_its_grant() {
 fn a_vacant_role_is_kept_for_the_last_primary_unless_that_leaves() {
     let mut fixture = served();
     fixture.next.grants.clear();
-    ledger(&mut fixture).vacant = Some(COMMITTED);
+    ledger(&mut fixture).vacate(COMMITTED);
     copy(&mut fixture, "a").server = Server::Stopped;
     assert_eq!(elect(&mut fixture), ["a"]);
     fixture.next.intents.leaving.insert("a".into());
@@ -153,7 +153,7 @@ fn r30_an_old_report_of_an_empty_data_directory_causes_no_failover() {
     for (under, owner) in [(EARLIER, None), (COMMITTED, Some(("b", Held)))] {
         let mut fixture = served();
         fixture.next.grants.clear();
-        ledger(&mut fixture).vacant = Some(COMMITTED);
+        ledger(&mut fixture).vacate(COMMITTED);
         *copy(&mut fixture, "a") = CopyReport {
             under,
             server: Server::Stopped,
@@ -183,7 +183,7 @@ fn the_running_standby_with_the_best_score_comes_before_the_stopped_primary() {
         elect(&mut fixture);
 
         fixture.next.grants.clear();
-        ledger(&mut fixture).vacant = Some(COMMITTED);
+        ledger(&mut fixture).vacate(COMMITTED);
         copy(&mut fixture, "a").server = Server::Stopped;
         fixture.peer("c").alive = true;
         elect(&mut fixture)
@@ -203,7 +203,7 @@ fn asynchronous(score: Option<u64>) -> Fixture {
         record.ledgers.entry("other".into()).or_default().interrupted.insert("c".into(), COMMITTED);
     });
     fixture.grant("db", "a", Held);
-    *ledger(&mut fixture) = Ledger { opened: true, ..Ledger::new("a".into(), "one") };
+    *ledger(&mut fixture) = Ledger::serving("a", "one");
     for (name, server) in [("a", Server::Primary), ("b", Server::Standby)] {
         let (under, position) = (COMMITTED, Some(Position(100)));
         *copy(&mut fixture, name) =
@@ -309,7 +309,7 @@ fn the_first_text_that_a_primary_publishes_stays_until_another_node_has_the_role
 fn i8_only_the_primary_replaces_its_text_when_it_has_begun_a_new_log() {
     let mut fixture = served();
     fixture.commit(SERVED, |record| {
-        record.ledgers.entry("other".into()).or_default().verified = Some(1);
+        record.ledgers.entry("other".into()).or_default().data_positions.insert("b".into(), 1);
     });
     ledger(&mut fixture).published = Some("first".to_owned());
     ledger(&mut fixture).data_positions.insert("b".into(), 200);
@@ -327,7 +327,8 @@ fn only_a_reused_timeline_number_makes_the_copies_on_that_timeline_start_over() 
     for (timeline, renewed) in [(2, vec!["b"]), (3, vec![])] {
         let mut fixture = served();
         let earlier = Promotion { node: "b".into(), timeline: 2, fork: None };
-        (ledger(&mut fixture).opened, ledger(&mut fixture).promotions) = (false, vec![earlier]);
+        *ledger(&mut fixture) = Ledger::new("a".into(), "one");
+        ledger(&mut fixture).promotions = vec![earlier];
         copy(&mut fixture, "a").timeline = Some(timeline);
         copy(&mut fixture, "b").timeline = Some(2);
         elect(&mut fixture);
@@ -396,8 +397,8 @@ fn r29_a_standby_is_promoted_only_with_all_that_was_acknowledged_in_its_name() {
     let at = |position| LogPoint { timeline: 1, fork: None, position: Position(position) };
     let acknowledged = [("b".into(), at(101)), ("c".into(), at(100))].into();
     let progress = Progress { since: COMMITTED, written: at(101), acknowledged };
-    (ledger(&mut fixture).vacant, ledger(&mut fixture).progress) =
-        (Some(COMMITTED), Some(progress));
+    ledger(&mut fixture).vacate(COMMITTED);
+    ledger(&mut fixture).progress = Some(progress);
     assert_eq!(elect(&mut fixture), ["a", "c"]);
 }
 
@@ -417,7 +418,7 @@ fn waiting_for_one() -> Fixture {
 /// The nodes that may take over once `a` is dead.
 fn successors(fixture: &mut Fixture) -> Vec<String> {
     fixture.next.grants.clear();
-    ledger(fixture).vacant = Some(COMMITTED);
+    ledger(fixture).vacate(COMMITTED);
     fixture.next.intents.leaving.insert("a".into());
     elect(fixture).into_iter().filter(|name| name != "a").collect()
 }

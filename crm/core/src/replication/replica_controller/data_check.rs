@@ -4,7 +4,7 @@
 
 use super::{Orders, ROLLED_BACK, ReplicaController};
 use crate::data::operation::Action;
-use crate::data::replication::{Ledger, Server};
+use crate::data::replication::{Ledger, Server, Term};
 use crate::types::time::Time;
 
 /// How often a started server is asked for its data position before its start fails.
@@ -43,13 +43,13 @@ impl ReplicaController {
     /// Whether the start of the primary may take its next step.
     pub(super) fn judge_data(&mut self, orders: &Orders<'_>) -> DataVerdict {
         let Some(ledger) = self.ledger_to_check(orders) else { return DataVerdict::Proceed };
-        if ledger.rollback.is_some() {
+        if let Term::RolledBack(_) = ledger.term() {
             return DataVerdict::Refuse(ROLLED_BACK);
         }
 
         // A standby that has kept running costs the failover no further status check.
         let found = self.copy.as_ref().and_then(|copy| copy.data_position);
-        if ledger.chosen_position.is_some() && found >= ledger.chosen_position {
+        if ledger.chosen_position().is_some_and(|chosen| found >= Some(chosen)) {
             return DataVerdict::Proceed;
         }
 
@@ -75,11 +75,11 @@ impl ReplicaController {
 
         // Without a lease, no coordinator answers.
         let may_wait = orders.may_start && orders.now < check.due;
-        if ledger.verified == Some(found) {
+        if ledger.is_verified(found) {
             DataVerdict::Proceed
         } else if may_wait {
             DataVerdict::Wait
-        } else if known_positions(ledger).all(|known| found >= *known) {
+        } else if known_positions(ledger).all(|known| found >= known) {
             DataVerdict::Proceed
         } else {
             DataVerdict::Refuse("a node that has not answered may have newer data")
@@ -87,6 +87,6 @@ impl ReplicaController {
     }
 }
 
-fn known_positions(ledger: &Ledger) -> impl Iterator<Item = &u64> {
-    ledger.data_positions.values().chain(&ledger.chosen_position)
+fn known_positions(ledger: &Ledger) -> impl Iterator<Item = u64> {
+    ledger.data_positions.values().copied().chain(ledger.chosen_position())
 }

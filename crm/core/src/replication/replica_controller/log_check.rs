@@ -34,9 +34,9 @@ impl ReplicaController {
         let Some(copy) = &self.copy else { return };
         if orders.names_own() {
             self.stale |= copy.server == Server::Stopped && progress.written != before;
-            self.rollback = ledger.rollback.filter(|it| it.diverged).or(self.rollback);
+            self.rollback = ledger.rollback().filter(|it| it.diverged).or(self.rollback);
         }
-        let Some(log) = copy.log().filter(|_| ledger.opened && ledger.defect(copy).is_none())
+        let Some(log) = copy.log().filter(|_| ledger.has_opened() && ledger.defect(copy).is_none())
         else {
             return;
         };
@@ -77,14 +77,14 @@ impl ReplicaController {
             copy.behind = log.is_some_and(|log| known.missing_on(orders.own, log).is_some());
             return;
         }
-        let previous = self.rollback.or(ledger.rollback);
+        let previous = self.rollback.or(ledger.rollback());
         let Some(found) = log.filter(|_| previous.is_none_or(|it| !it.diverged)) else {
             self.rollback = previous;
             return;
         };
         let expected = known.written;
         // A promotion discards an incomplete last record, which the standby may have acknowledged.
-        let is_promoted = !ledger.opened && found.timeline > expected.timeline;
+        let is_promoted = !ledger.has_opened() && found.timeline > expected.timeline;
         let is_older = !found.contains(&expected) && !is_promoted;
         let rollback = Rollback { found, expected, diverged: copy.server == Server::Primary };
         self.rollback = (is_older && Rule::RolledBackStaysClosed.holds()).then_some(rollback);
@@ -94,7 +94,7 @@ impl ReplicaController {
     /// delays the promotion, a new status check compares them with the position in the record.
     pub(super) fn confirm_before_promotion(&mut self, orders: &Orders<'_>) {
         let starts = self.asked.as_ref().is_some_and(|asked| asked.action == Action::Start);
-        let is_chosen = orders.ledger.is_some_and(|it| !it.opened && it.progress.is_some());
+        let is_chosen = orders.ledger.is_some_and(|it| !it.has_opened() && it.progress.is_some());
         if !starts || !is_chosen || orders.readers_here {
             self.promotion_checks = 0;
             return;

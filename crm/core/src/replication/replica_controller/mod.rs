@@ -84,8 +84,8 @@ impl Orders<'_> {
     /// Whether the choice of a primary needs a newer status check than one that began under this
     /// record.
     fn needs_check_after(&self, under: Stamp) -> bool {
-        self.ledger
-            .is_some_and(|ledger| ledger.vacant > Some(under) && self.applied >= ledger.vacant)
+        let vacancy = self.ledger.and_then(Ledger::vacancy);
+        vacancy.is_some_and(|it| it.since > under && self.applied >= Some(it.since))
     }
 
     fn lead(&self) -> Option<Lead> {

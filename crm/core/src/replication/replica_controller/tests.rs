@@ -23,7 +23,7 @@ impl Standby {
     fn new() -> Standby {
         let mut standby = Standby {
             controller: ReplicaController::new(Time::default(), &service()),
-            ledger: Ledger { opened: true, ..Ledger::new(NodeId::new("alpha"), "") },
+            ledger: Ledger::serving("alpha", ""),
             applied: Stamp::default(),
             now: Time::default(),
             calls: 0,
@@ -82,7 +82,7 @@ impl Standby {
 
     fn vacate(&mut self) {
         self.applied.version += 1;
-        self.ledger.vacant = Some(self.applied);
+        self.ledger.vacate(self.applied);
     }
 
     /// The record chooses it for the position 0/200, and the executor asks for the promotion.
@@ -94,8 +94,8 @@ impl Standby {
 
         standby.applied.version += 1;
         let end = LogPoint { timeline: 1, fork: None, position: Position(0x200) };
-        let progress = Some(Progress::new(standby.applied, end));
-        standby.ledger = Ledger { progress, ..Ledger::new(NodeId::new("beta"), "") };
+        standby.ledger = Ledger::new(NodeId::new("beta"), "");
+        standby.ledger.progress = Some(Progress::new(standby.applied, end));
         standby.controller.ask(Operation { action: Action::Start, ..check });
         standby
     }
@@ -267,8 +267,8 @@ fn r29_a_standby_with_a_score_is_promoted_only_with_the_data_for_which_it_was_ch
         let check = standby.next_check(true);
         standby.answer(&check, &[("score", "1"), ("data_position", "200")]);
         standby.applied.version += 1;
-        standby.ledger =
-            Ledger { chosen_position: Some(200), ..Ledger::new(NodeId::new("beta"), "") };
+        standby.ledger = Ledger::new(NodeId::new("beta"), "");
+        standby.ledger.expect_position(Some(200));
         standby.controller.ask(Operation { action: Action::Start, ..check });
 
         if let Some(position) = after_restart {

@@ -68,7 +68,7 @@ fn the_standby_is_promoted_only_after_the_primary_is_proved_dead() {
 fn a_switchover_goes_through_a_record_without_a_primary() {
     let mut lab = served(PAIR);
     ask(&mut lab, "b", 2, Command::Migrate { group: "db".into(), to: Some("c".into()) });
-    until(&mut lab, |lab| ledger(lab).vacant.is_some());
+    until(&mut lab, |lab| ledger(lab).vacancy().is_some());
     lab.run(Span::secs(5));
     assert_eq!(lab.primaries("db"), ["c"]);
     assert_eq!(in_sync(&lab), ["a"]);
@@ -81,7 +81,7 @@ fn a_primary_that_is_wanted_back_while_it_stops_serves_again() {
     ask(&mut lab, "b", 2, Command::Stop { group: "db".into() });
     lab.run(Span::millis(10));
     ask(&mut lab, "b", 3, Command::Start { group: "db".into() });
-    until(&mut lab, |lab| ledger(lab).vacant.is_some());
+    until(&mut lab, |lab| ledger(lab).vacancy().is_some());
     until(&mut lab, |lab| lab.primaries("db") == ["a"]);
 }
 
@@ -99,7 +99,7 @@ fn the_successor_of_a_primary_that_shuts_down_does_not_wait_for_the_dead_time() 
     for sync in ["off", "on"] {
         let mut lab = served(&format!("device a b | db@a,b:sync={sync}"));
         lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave });
-        until(&mut lab, |lab| ledger(lab).vacant.is_some());
+        until(&mut lab, |lab| ledger(lab).vacancy().is_some());
 
         let outage = until(&mut lab, |lab| lab.primaries("db") == ["b"]);
         assert!(outage < Span::millis(200), "{outage} with sync={sync}\n{:#?}", lab.log);
@@ -318,7 +318,10 @@ fn adopted_data_may_be_older_or_another_database_and_replace_all_other_copies() 
         let mut lab = served(PAIR);
         ask(&mut lab, "b", 2, step(chosen, ServiceStep::Adopt));
         lab.run(Span::secs(2));
-        assert!(ledger(&lab).opened && ledger(&lab).renew.is_empty(), "the service still runs");
+        assert!(
+            ledger(&lab).has_opened() && ledger(&lab).renew.is_empty(),
+            "the service still runs"
+        );
         ask(&mut lab, "b", 3, Command::Stop { group: "db".into() });
         lab.run(Span::secs(3));
         // The command follows at once, so the node's last report still describes the former data.
@@ -327,7 +330,7 @@ fn adopted_data_may_be_older_or_another_database_and_replace_all_other_copies() 
         ask(&mut lab, "b", 4, step(chosen, ServiceStep::Adopt));
         ask(&mut lab, "b", 5, Command::Start { group: "db".into() });
         until(&mut lab, |lab| lab.primaries("db") == [chosen] && in_sync(lab) == [other]);
-        assert_eq!((ledger(&lab).system.as_str(), ledger(&lab).rollback), (system, None));
+        assert_eq!((ledger(&lab).system.as_str(), ledger(&lab).rollback()), (system, None));
         assert!(lab.machines[&other.into()].database.renewed.is_some());
     }
 }
@@ -347,7 +350,7 @@ fn r30_after_a_power_cut_the_primary_is_compared_with_its_standby() {
             lab.run(Span::millis(10));
             opened |= !lab.primaries("db").is_empty();
         }
-        assert_eq!((opened, ledger(&lab).rollback.is_none()), (opens, opens));
+        assert_eq!((opened, ledger(&lab).rollback().is_none()), (opens, opens));
     }
 }
 
@@ -355,7 +358,7 @@ fn r30_after_a_power_cut_the_primary_is_compared_with_its_standby() {
 fn r30_a_primary_that_ran_on_older_data_is_stopped_even_when_its_log_has_grown_again() {
     let mut lab = served(PAIR);
     set_log_end(&mut lab, "a", "0/FF");
-    until(&mut lab, |lab| ledger(lab).rollback.is_some());
+    until(&mut lab, |lab| ledger(lab).rollback().is_some());
     set_log_end(&mut lab, "a", "0/900");
     lab.run(Span::secs(5));
     assert!(lab.primaries("db").is_empty());

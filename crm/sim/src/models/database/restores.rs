@@ -18,7 +18,8 @@ impl World {
     /// position, because further faults can destroy every other trace of a later one.
     pub fn restore_database(&mut self, seat: Seat, writes: u64) -> Option<()> {
         let ledger = self.committed_ledger(self.databases.first()?)?;
-        let progress = ledger.progress.filter(|_| ledger.opened && ledger.rollback.is_none())?;
+        let is_open = ledger.has_opened() && ledger.rollback().is_none();
+        let progress = ledger.progress.filter(|_| is_open)?;
         let (machine, database) = (&mut self.machines[seat], self.databases.first_mut()?);
         let (recorded, data) = match machine.id == ledger.primary {
             true => (&progress.written, Data::Primary),
@@ -65,7 +66,7 @@ impl World {
     /// The operator chooses a standby that has every acknowledged write, or else gives some up.
     pub(super) fn choice_after_restore(&mut self, number: usize) -> Option<(Seat, ServiceStep)> {
         let ledger = self.committed_ledger(&self.databases[number])?;
-        let (rollback, primary) = (ledger.rollback?, self.seat_of(&ledger.primary)?);
+        let (rollback, primary) = (ledger.rollback()?, self.seat_of(&ledger.primary)?);
         if !self.databases[number].copies[&primary].was_restored {
             self.blame("only_a_restored_primary_is_held_back", format!("{rollback:?}"));
         }
