@@ -28,7 +28,7 @@ pub(super) enum DataVerdict {
 impl ReplicaController {
     /// The ledger, if the executor starts a primary for which it has data positions.
     fn ledger_to_check<'a>(&self, orders: &Orders<'a>) -> Option<&'a Ledger> {
-        let starts = self.asked.as_ref().is_some_and(|asked| asked.action == Action::Start);
+        let starts = self.asked_action() == Some(Action::Start);
         orders.ledger.filter(|it| starts && orders.names_own() && known_positions(it).count() > 0)
     }
 
@@ -36,7 +36,8 @@ impl ReplicaController {
     pub(super) fn begin_data_check(&mut self, orders: &Orders<'_>) {
         if self.ledger_to_check(orders).is_some() {
             let due = orders.now + self.service.timeouts.start;
-            (self.data_check, self.stale) = (Some(DataCheck { due, failed_checks: 0 }), true);
+            (self.start_checks.data, self.checks.is_stale) =
+                (Some(DataCheck { due, failed_checks: 0 }), true);
         }
     }
 
@@ -48,26 +49,28 @@ impl ReplicaController {
         }
 
         // A standby that has kept running costs the failover no further status check.
-        let found = self.copy.as_ref().and_then(|copy| copy.data_position);
+        let found = self.copy.report.as_ref().and_then(|copy| copy.data_position);
         if ledger.chosen_position().is_some_and(|chosen| found >= Some(chosen)) {
             return DataVerdict::Proceed;
         }
 
-        let server = self.server();
-        if self.data_check.is_none() && matches!(server, Server::Standby | Server::Starting) {
+        let server = self.copy.server();
+        if self.start_checks.data.is_none() && matches!(server, Server::Standby | Server::Starting)
+        {
             self.begin_data_check(orders);
         }
-        let Some(check) = self.data_check.as_mut().filter(|_| server != Server::Primary) else {
+        let Some(check) = self.start_checks.data.as_mut().filter(|_| server != Server::Primary)
+        else {
             return DataVerdict::Proceed;
         };
-        if self.stale || self.open.is_some() {
+        if self.checks.is_stale || self.open.is_some() {
             return DataVerdict::Wait;
         }
 
         let Some(found) = found else {
             check.failed_checks += 1;
-            self.stale = check.failed_checks < CHECKS_MAX;
-            return match self.stale {
+            self.checks.is_stale = check.failed_checks < CHECKS_MAX;
+            return match self.checks.is_stale {
                 true => DataVerdict::Wait,
                 false => DataVerdict::Refuse("its server does not report its data position"),
             };

@@ -2,39 +2,42 @@
 //!
 //! The executor treats the role of the primary as a resource. The controller turns its `start` into
 //! a promotion and its `stop` into a demotion. While the node is not the primary, the controller
-//! runs a standby. `next_call` chooses the next call, `outcome` applies its result, and `log_check`
-//! and `data_check` recognise data that went back in time.
+//! runs a standby.
+//!
+//! - `local_copy`: the states of the server on this node.
+//! - `schedule`: when the next status check, and the next try of a failed call, are due.
+//! - `next_call` chooses the next call, `open_call` makes it, and `outcome` applies its result.
+//! - `log_check` and `data_check` recognise data that went back in time.
 
 mod data_check;
+mod local_copy;
 mod log_check;
 mod next_call;
+mod open_call;
 mod outcome;
+mod schedule;
 #[cfg(test)]
 mod tests;
 
 use super::standby_tracker::StandbyTracker;
 use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crate::data::packet::{GroupPhase, RoleReport};
-use crate::data::replication::Ledger;
-use crate::data::replication::SyncOrder;
-use crate::data::replication::{CopyReport, Server};
-use crate::data::replication::{PRIMARY, STANDBY};
-use crate::data::replication::{Progress, Rollback};
-use crate::data::silence::Silence;
+use crate::data::replication::{CopyReport, Ledger, PRIMARY, Progress, STANDBY, Server, SyncOrder};
 use crate::data::status::event::{Event, EventData};
 use crate::model::{Cluster, Resource, Service, SyncMode};
 use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{NodeId, OpId, Stamp};
-use crate::types::time::{Span, Time};
+use crate::types::time::Time;
 use crm_collections::SortedMap;
+use data_check::DataCheck;
+use local_copy::LocalCopy;
+use open_call::OpenCall;
+use schedule::{Checks, Retries};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The first pause between two status checks after a change. It doubles up to the service's
-/// interval.
-const EAGER: Span = Span::millis(100);
-/// Why a node with a [`Rollback`] cannot be the primary.
+/// Why a node with a rollback cannot be the primary.
 const ROLLED_BACK: &str = "its data went back in time, as after a restore from a backup";
 
 /// The known and the wanted state of a service on this node.
@@ -128,24 +131,37 @@ pub(crate) enum ControllerOutput {
     Event(Event),
 }
 
-/// The call that is under way.
+/// An operation of the executor that waits or is under way.
 #[derive(Clone, Debug, Hash)]
-struct OpenCall {
-    op: OpId,
-    action: Action,
-    began: Time,
-    /// The call carries out the executor's operation.
-    asked: bool,
-    cancelled: bool,
-    /// A status check for which a failover waits. It leaves the settings out.
-    urgent: bool,
-    under: Stamp,
-    lead: Option<Lead>,
-    awaited: SyncOrder,
-    /// The positions that were known when it began.
-    known: Option<Progress>,
-    /// Set when the call has ended, until the controller has applied the result.
-    result: Option<OpResult>,
+struct Request {
+    operation: Operation,
+    /// The `demote` for a `stop` has succeeded. Its answer waits for a status check, so that the
+    /// coordinator learns the primary's final position no later than its stop.
+    is_demoted: bool,
+}
+
+/// The checks of the data between the executor's `start` and the promotion (R29, R30).
+#[derive(Clone, Debug, Default)]
+struct StartChecks {
+    /// How many status checks were ordered to confirm the position in the log.
+    confirmations: u32,
+    data: Option<DataCheck>,
+    /// When a stopped primary starts even without the positions of its standbys.
+    standbys_due: Option<Time>,
+}
+
+hash_by!(StartChecks: confirmations data; without standbys_due);
+
+/// How a standby's stream from its primary has fared in the last status checks.
+#[derive(Clone, Debug)]
+struct StreamHealth {
+    /// When the standby was last within the limits of lag.
+    fresh_at: Time,
+    /// The first and the last of the status checks in a row that found the standby neither
+    /// streaming nor advancing.
+    stalled: Option<(Time, Time)>,
+    /// The standby has found no error, but its primary has not answered yet.
+    is_connecting: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -156,67 +172,24 @@ pub(crate) struct ReplicaController {
     addresses: Vec<String>,
     /// The definition with which the server was started.
     spec: Arc<Resource>,
-    /// The operation of the executor that waits or is under way.
-    asked: Option<Operation>,
-    /// The executor's `stop` has succeeded. Its answer waits for a status check, so that the
-    /// coordinator learns the primary's final position no later than its stop.
-    demoted: bool,
-    /// R30: the primary was down while the cluster left it alone, as in a maintenance. An operator
-    /// may have restored its data since the last status check.
-    was_left_stopped: bool,
-    open: Option<OpenCall>,
-    /// `None` before the first status check.
-    copy: Option<CopyReport>,
-    /// Something has happened since the last status check, so its result may be outdated.
-    stale: bool,
-    next_check: Time,
-    pause: Span,
     lead: Option<Lead>,
+    asked: Option<Request>,
+    open: Option<OpenCall>,
+    checks: Checks,
+    retries: Retries,
+    copy: LocalCopy,
+    start_checks: StartChecks,
+    stream: StreamHealth,
+    /// A primary's view of its standbys.
     feed: StandbyTracker,
     /// The primary has reported that its commits wait for a standby.
     commits_wait: bool,
-    /// The primary that the running standby was told to follow.
-    follows: Option<NodeId>,
-    /// The primary was started, and its address waits until the standbys have the commits that it
-    /// recovered.
-    catching_up: bool,
-    role: Option<&'static str>,
-    /// When the standby was last within the limits of lag.
-    fresh_at: Time,
-    /// The first and the last of the status checks in a row that found the standby neither
-    /// streaming nor advancing.
-    stalled: Option<(Time, Time)>,
-    /// The standby has found no error, but its primary has not answered yet.
-    is_connecting: bool,
-    failed_checks: u32,
-    silence: Option<Silence>,
-    /// The controller's own check has found the primary silent, and the executor is about to ask.
-    unreported: Option<OpResult>,
-    /// The number of consecutive calls that did not help, the earliest time for the next, and why
-    /// the last failed.
-    tries: u32,
-    retry_at: Time,
-    failure: Option<(Action, String)>,
-    /// Starts of the standby in quick succession, even if it streamed in between.
-    starts: u32,
-    /// This daemon has seen the primary run here, or the grant was given after the daemon's start.
-    may_reopen: bool,
     progress: Option<Progress>,
-    rollback: Option<Rollback>,
-    /// How many status checks were ordered to confirm the position for the promotion that is due.
-    promotion_checks: u32,
-    data_check: Option<data_check::DataCheck>,
-    /// When a stopped primary starts even without the positions of its standbys.
-    start_due: Option<Time>,
-    /// The open request for a restart, once the server has been stopped for it.
-    restarted: Option<Stamp>,
     outputs: VecDeque<ControllerOutput>,
 }
 
-hash_by!(ReplicaController: asked demoted open copy stale next_check feed follows catching_up role
-    tries retry_at progress restarted rollback promotion_checks data_check;
-    without service peers addresses spec pause lead fresh_at stalled failed_checks failure starts
-    may_reopen start_due outputs silence unreported is_connecting commits_wait was_left_stopped);
+hash_by!(ReplicaController: asked open checks retries copy start_checks feed progress;
+    without service peers addresses spec lead stream commits_wait outputs);
 
 impl ReplicaController {
     pub(crate) fn new(now: Time, service: &Service) -> ReplicaController {
@@ -225,37 +198,17 @@ impl ReplicaController {
             peers: SortedMap::new(),
             addresses: Vec::new(),
             spec: Arc::new(service.server()),
-            asked: None,
-            demoted: false,
-            was_left_stopped: false,
-            open: None,
-            copy: None,
-            stale: true,
-            next_check: now,
-            pause: EAGER,
             lead: None,
+            asked: None,
+            open: None,
+            checks: Checks::new(now),
+            retries: Retries::new(now),
+            copy: LocalCopy::default(),
+            start_checks: StartChecks::default(),
+            stream: StreamHealth { fresh_at: now, stalled: None, is_connecting: false },
             feed: StandbyTracker::default(),
             commits_wait: false,
-            follows: None,
-            catching_up: false,
-            role: None,
-            fresh_at: now,
-            stalled: None,
-            is_connecting: false,
-            failed_checks: 0,
-            silence: None,
-            unreported: None,
-            tries: 0,
-            retry_at: now,
-            failure: None,
-            starts: 0,
-            may_reopen: false,
             progress: None,
-            rollback: None,
-            promotion_checks: 0,
-            data_check: None,
-            start_due: None,
-            restarted: None,
             outputs: VecDeque::new(),
         }
     }
@@ -267,7 +220,7 @@ impl ReplicaController {
             // The primary keeps its log for other nodes now, or the standby finds it at another
             // address.
             self.feed.apply(SyncOrder::default(), None);
-            self.follows = None;
+            self.copy.follow(None);
         }
         (self.service, self.peers) = (Arc::new(service.clone()), peers);
     }
@@ -275,14 +228,15 @@ impl ReplicaController {
     /// Takes an operation of the executor. Its end comes as [`ControllerOutput::Answer`].
     pub(crate) fn ask(&mut self, operation: Operation) {
         // The data may have been replaced since the last check.
-        self.stale |= operation.action == Action::Start && self.server() == Server::Stopped;
-        (self.asked, self.demoted) = (Some(operation), false);
-        (self.promotion_checks, self.data_check) = (0, None);
+        self.checks.is_stale |=
+            operation.action == Action::Start && self.copy.server() == Server::Stopped;
+        self.asked = Some(Request { operation, is_demoted: false });
+        (self.start_checks.confirmations, self.start_checks.data) = (0, None);
     }
 
     /// The executor cancels an operation. False if the controller does not have it.
     pub(crate) fn cancel(&mut self, op: OpId) -> bool {
-        if self.asked.as_ref().is_none_or(|asked| asked.op != op) {
+        if self.asked.as_ref().is_none_or(|asked| asked.operation.op != op) {
             return false;
         }
         match self.open.as_ref().is_some_and(|open| open.asked) {
@@ -301,7 +255,7 @@ impl ReplicaController {
 
     /// The server's process has ended, or may have.
     pub(crate) fn hint(&mut self) {
-        self.stale = true;
+        self.checks.is_stale = true;
     }
 
     pub(crate) fn poll_output(&mut self) -> Option<ControllerOutput> {
@@ -309,24 +263,25 @@ impl ReplicaController {
     }
 
     pub(crate) fn deadline(&self, now: Time) -> Option<Time> {
-        [self.next_check, self.retry_at].into_iter().filter(|at| *at > now).min()
+        [self.checks.due, self.retries.due].into_iter().filter(|at| *at > now).min()
     }
 
     /// Whether the controller has nothing more to stop, or its stop has failed.
     pub(crate) fn is_at_rest(&self) -> bool {
-        let gave_up = matches!(self.failure, Some((Action::Stop, _)));
+        let gave_up = matches!(self.retries.failure, Some((Action::Stop, _)));
         let idle = self.open.as_ref().is_none_or(|open| open.action == Action::Status);
-        let has_no_server = self.lead.is_none() || (self.copy.is_none() && self.open.is_none());
+        let has_no_server =
+            self.lead.is_none() || (self.copy.report.is_none() && self.open.is_none());
         idle && self.asked.is_none()
-            && (has_no_server || self.server() == Server::Stopped || gave_up)
+            && (has_no_server || self.copy.server() == Server::Stopped || gave_up)
     }
 
     /// The report about the copy, for the coordinator.
     pub(crate) fn copy_report(&self) -> Option<CopyReport> {
-        let mut copy = self.copy.clone()?;
-        copy.problem = self.failure.as_ref().map(|(_, why)| why.clone()).or(copy.problem);
-        copy.rollback = self.rollback;
-        copy.restarted = self.restarted;
+        let mut copy = self.copy.report.clone()?;
+        copy.problem = self.retries.failure.as_ref().map(|(_, why)| why.clone()).or(copy.problem);
+        copy.rollback = self.copy.rollback;
+        copy.restarted = self.copy.restarted;
         copy.standbys.clone_from(self.feed.streams());
         Some(copy)
     }
@@ -335,7 +290,7 @@ impl ReplicaController {
     pub(crate) fn role_report(&self, own: &NodeId) -> Option<RoleReport> {
         let copy = self.copy_report()?;
         let named = self.lead.as_ref().is_some_and(|lead| lead.primary == *own);
-        let role = match self.role {
+        let role = match self.copy.role {
             _ if named && !Rule::AddressAwaitsRole.holds() => Some(PRIMARY),
             role => role.filter(|role| named || *role == STANDBY),
         };
@@ -348,20 +303,13 @@ impl ReplicaController {
         copy.score.is_none() || self.service.sync != SyncMode::Off || self.commits_wait
     }
 
-    fn server(&self) -> Server {
-        self.copy.as_ref().map_or(Server::Unknown, |copy| copy.server)
+    fn asked_action(&self) -> Option<Action> {
+        self.asked.as_ref().map(|asked| asked.operation.action)
     }
 
     fn answer(&mut self, result: OpResult) {
         if let Some(asked) = self.asked.take() {
-            self.outputs.push_back(ControllerOutput::Answer(asked.op, result));
-        }
-    }
-
-    fn cancel_open(&mut self) {
-        if let Some(open) = self.open.as_mut().filter(|open| !open.cancelled) {
-            open.cancelled = true;
-            self.outputs.push_back(ControllerOutput::Cancel(open.op));
+            self.outputs.push_back(ControllerOutput::Answer(asked.operation.op, result));
         }
     }
 

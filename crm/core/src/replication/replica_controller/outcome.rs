@@ -1,7 +1,9 @@
 //! The controller applies the result of a call: it answers the executor, updates the role that
 //! groups follow, and schedules the next try.
 
-use super::{ControllerOutput, EAGER, OpenCall, Orders, ROLLED_BACK, ReplicaController};
+use super::local_copy::CopyState;
+use super::open_call::OpenCall;
+use super::{ControllerOutput, Orders, ROLLED_BACK, ReplicaController};
 use crate::data::operation::{Action, OpOutcome, OpResult};
 use crate::data::packet::GroupPhase;
 use crate::data::replication::{CopyReport, Ledger, PRIMARY, Position, STANDBY, Server, SyncState};
@@ -11,9 +13,6 @@ use crate::data::status::event::EventData;
 use crate::replication::standby_tracker::StandbyTracker;
 use crate::types::time::Span;
 
-/// Between two tries of a call that fails, at first and at most.
-const RETRY_FIRST: Span = Span::millis(500);
-const RETRY_MOST: Span = Span::secs(30);
 /// A standby keeps its role for this long outside the limits of lag, so that a burst of writes
 /// moves no address.
 const GRACE: Span = Span::secs(3);
@@ -28,24 +27,25 @@ impl ReplicaController {
         let stops = matches!(call.action, Action::Stop | Action::Demote);
         let done =
             result.outcome == OpOutcome::Done || (stops && result.outcome == OpOutcome::NotRunning);
-        let may_have_changed = self.server() != Server::Stopped || self.was_left_stopped;
+        let may_have_changed = self.copy.server() != Server::Stopped || self.copy.was_left_stopped;
         let reads_final_position =
             stops && done && self.successor_needs_end(orders) && may_have_changed;
-        (self.stale, self.pause, self.stalled, self.silence) = (true, EAGER, None, None);
+        self.checks.start_over();
+        self.stream.stalled = None;
         match call.action {
             Action::Start if done && call.asked && !call.cancelled => {
                 // The promotion follows.
                 self.confirm_after_start();
                 self.begin_data_check(orders);
-                return self.set_server(Server::Starting);
+                return self.copy.await_promotion();
             }
-            Action::Start if done => self.follows = call.lead.map(|lead| lead.primary),
+            Action::Start if done => self.copy.follow(call.lead.map(|lead| lead.primary)),
             Action::Promote if done => {
-                (self.feed, self.catching_up) = (StandbyTracker::default(), true);
-                self.set_server(Server::Primary);
+                self.feed = StandbyTracker::default();
+                let copy = self.copy.promote();
                 // The address does not wait for the next status check. The record that grants it
                 // must also have the position from which the standbys will replicate.
-                if let Some(copy) = self.copy.as_mut().filter(|copy| copy.score.is_some()) {
+                if copy.score.is_some() {
                     (copy.under, copy.published) = (call.under, published(&result));
                     (copy.fork, copy.end) = (None, None);
                 }
@@ -55,9 +55,8 @@ impl ReplicaController {
                 self.feed.apply(call.awaited, reported.and_then(|text| Position::parse(text)));
             }
             _ if stops => {
-                (self.feed, self.catching_up, self.follows) =
-                    (StandbyTracker::default(), false, None);
-                self.set_server(if done { Server::Stopped } else { Server::Unknown });
+                self.feed = StandbyTracker::default();
+                self.copy.stop(done);
                 self.set_role(None, "its server was stopped");
             }
             _ => {}
@@ -67,9 +66,12 @@ impl ReplicaController {
             (true, true) if call.action == Action::Start => {
                 self.answer(OpResult::of(OpOutcome::Cancelled));
             }
-            (true, false) if reads_final_position => (self.failure, self.demoted) = (None, true),
+            (true, false) if reads_final_position => {
+                self.retries.failure = None;
+                self.asked.iter_mut().for_each(|asked| asked.is_demoted = true);
+            }
             (true, _) => {
-                self.failure = None;
+                self.retries.failure = None;
                 self.answer(result);
             }
             (false, true) => {}
@@ -89,73 +91,68 @@ impl ReplicaController {
     /// Counts a call that the controller began by itself. A start counts as a failed try until the
     /// standby streams. So does a stop after which the status checks still fail.
     fn tried(&mut self, orders: &Orders<'_>, action: Action, why: Option<String>) {
-        if why.is_some() || action == Action::Start || self.failed_checks > self.service.fall {
-            if orders.now > self.retry_at + RETRY_MOST {
-                self.starts = 0;
-            }
-            self.retry_at =
-                orders.now + RETRY_FIRST.doubled(self.tries.max(self.starts), RETRY_MOST);
-            self.starts =
-                self.starts.saturating_add((action == Action::Start && why.is_none()).into());
-            self.tries = self.tries.saturating_add(1);
+        if why.is_some() || action == Action::Start || self.checks.failures > self.service.fall {
+            self.retries.back_off(orders.now, action == Action::Start && why.is_none());
         } else if action == Action::Sync {
-            self.tries = 0;
+            self.retries.tries = 0;
         }
         let why = why.map(|why| format!("{} failed: {why}", action.as_str()));
-        if let (Some(why), None) = (&why, &self.failure) {
+        if let (Some(why), None) = (&why, &self.retries.failure) {
             self.emit(EventData::ServiceFailed {
                 service: self.service.id.clone(),
                 reason: why.clone(),
             });
         }
-        self.failure = why.map(|why| (action, why));
+        self.retries.failure = why.map(|why| (action, why));
     }
 
     fn status_ended(&mut self, orders: &Orders<'_>, call: &OpenCall, mut result: OpResult) {
         if call.cancelled {
-            self.stale = true;
+            self.checks.is_stale = true;
         } else {
             let mut copy = CopyReport::read(&result, call.under);
             if call.urgent && copy.server == Server::Standby && copy.settings.is_none() {
-                copy.settings = self.copy.as_ref().and_then(|before| before.settings.clone());
+                copy.settings =
+                    self.copy.report.as_ref().and_then(|before| before.settings.clone());
             }
             self.check_log(orders, call.known.as_ref(), &mut copy);
             if ["misnamed", "needs_restart"].iter().any(|it| result.attributes.contains_key(*it)) {
                 // The next `start` restarts the standby.
-                (self.follows, copy.streams) = (None, false);
+                self.copy.follow(None);
+                copy.streams = false;
             }
-            self.is_connecting = result.attributes.contains_key("connecting");
+            self.stream.is_connecting = result.attributes.contains_key("connecting");
             self.count_failed_checks(orders, call, &copy, &result);
             self.apply_status_check(orders, copy, &result);
         }
-        if call.asked && std::mem::take(&mut self.demoted) {
+        if call.asked && self.asked.as_ref().is_some_and(|asked| asked.is_demoted) {
             self.answer(OpResult::of(OpOutcome::Done));
         } else if call.asked {
-            match (result.outcome, self.server()) {
-                (OpOutcome::Done, Server::Standby) => {
+            match (result.outcome, self.copy.state()) {
+                (OpOutcome::Done, CopyState::Standby { .. }) => {
                     result.outcome = OpOutcome::NotRunning;
                     result.reason = Some("its server is a standby".to_owned());
                 }
-                (OpOutcome::Done, Server::Primary) if self.rollback.is_some() => {
+                (OpOutcome::Done, CopyState::RolledBack) => {
                     result.outcome = OpOutcome::Failed { code: 1 };
                     result.reason = Some(ROLLED_BACK.to_owned());
                 }
-                (OpOutcome::Done, Server::Unknown) => {
+                (OpOutcome::Done, CopyState::Unknown) => {
                     result.outcome = OpOutcome::Failed { code: 1 }
                 }
                 _ => {}
             }
             self.answer(result);
         } else if orders.phase == GroupPhase::Running {
-            let works = self.server() == Server::Primary && self.rollback.is_none();
-            self.unreported = (self.silence.is_some() && !call.cancelled).then_some(result);
+            let works = matches!(self.copy.state(), CopyState::CatchingUp | CopyState::Primary);
+            self.checks.unreported =
+                (self.checks.silence.is_some() && !call.cancelled).then_some(result);
             if !works || !call.cancelled {
                 self.outputs.push_back(ControllerOutput::Observed { began: call.began, works });
             }
         }
     }
 
-    /// Checks that get no answer count only when the silence has lasted too long.
     fn count_failed_checks(
         &mut self,
         orders: &Orders<'_>,
@@ -163,18 +160,14 @@ impl ReplicaController {
         copy: &CopyReport,
         result: &OpResult,
     ) {
-        let earlier = self.silence;
-        self.silence = Silence::after(earlier, &self.service.server(), call.began, result);
-        let one_more = self.failed_checks.saturating_add(1);
-        self.failed_checks = match self.silence {
-            _ if copy.server != Server::Unknown => 0,
-            Some(_) if self.service.fixed_fall => one_more,
-            Some(silence) if silence.is_too_long(orders.now) => one_more.max(self.service.fall),
-            Some(_) => self.failed_checks,
-            None => one_more,
-        };
+        let earlier = self.checks.silence;
+        self.checks.silence = Silence::after(earlier, &self.service.server(), call.began, result);
+        match copy.server {
+            Server::Unknown => self.checks.count_failure(orders.now, &self.service),
+            _ => self.checks.failures = 0,
+        }
         // The executor reports the silence of a primary.
-        if earlier.is_none() && self.silence.is_some() && !orders.granted {
+        if earlier.is_none() && self.checks.silence.is_some() && !orders.granted {
             let reason = format!("its server is silent: {}", why_failed(result));
             self.emit(EventData::ServiceFailed { service: self.service.id.clone(), reason });
         }
@@ -182,13 +175,18 @@ impl ReplicaController {
 
     fn apply_status_check(&mut self, orders: &Orders<'_>, mut copy: CopyReport, result: &OpResult) {
         let now = orders.now;
-        let before = self.copy.take().unwrap_or_default();
+        let before = self.copy.report.take().unwrap_or_default();
+        if copy.server == Server::Unknown {
+            (copy.lost, copy.cancelled) = (before.lost, before.cancelled);
+        }
+        self.copy.report = Some(copy.clone());
+
         let streaming =
             |feed: &StandbyTracker| feed.streams().values().filter(|one| one.streams).count();
         let streamed = streaming(&self.feed);
-        match copy.server {
-            Server::Primary if self.rollback.is_some() => self.set_role(None, ROLLED_BACK),
-            Server::Primary if orders.names_own() => {
+        match self.copy.state() {
+            CopyState::RolledBack => self.set_role(None, ROLLED_BACK),
+            CopyState::CatchingUp | CopyState::Primary if orders.names_own() => {
                 let holders = orders.ledger.map(Ledger::holders).unwrap_or_default();
                 self.commits_wait = result.attributes.contains_key("awaits");
                 match copy.score {
@@ -198,27 +196,23 @@ impl ReplicaController {
                     }
                     _ => self.feed = StandbyTracker::default(),
                 }
-                if orders.granted && !self.catching_up && orders.phase != GroupPhase::Starting {
+                let is_open = self.copy.state() == CopyState::Primary;
+                if is_open && orders.granted && orders.phase != GroupPhase::Starting {
                     self.set_role(Some(PRIMARY), "");
                 }
             }
-            Server::Primary => {
+            CopyState::CatchingUp | CopyState::Primary => {
                 self.set_role(None, "its server runs as a primary without the grant")
             }
-            Server::Stopped => self.set_role(None, "its server does not run"),
-            Server::Standby => self.judge_standby(orders, &before, &copy),
+            CopyState::Stopped => self.set_role(None, "its server does not run"),
+            CopyState::Standby { .. } => self.judge_standby(orders, &before, &copy),
             // The server keeps its role until it is stopped.
-            Server::Unknown | Server::Starting => {
-                (copy.lost, copy.cancelled) = (before.lost, before.cancelled);
-            }
+            CopyState::Unknown | CopyState::Starting => {}
         }
         self.raise_alarms(&before, &copy);
         let same = (before.server, before.streams, streamed)
             == (copy.server, copy.streams, streaming(&self.feed));
-        self.pause =
-            if same { self.pause * 2 } else { EAGER }.min(self.service.interval).max(EAGER);
-        self.next_check = now + self.pause;
-        self.copy = Some(copy);
+        self.checks.plan_next(now, !same, self.service.interval);
     }
 
     /// A standby has its role while it streams within the limits of lag.
@@ -230,19 +224,20 @@ impl ReplicaController {
             && copy.score.is_none()
             && copy.position.is_some()
             && copy.position == before.position;
-        self.stalled = stalls.then(|| (self.stalled.map_or(now, |(first, _)| first), now));
-        if copy.streams && self.failure.is_none() {
-            self.tries = 0;
+        self.stream.stalled =
+            stalls.then(|| (self.stream.stalled.map_or(now, |(first, _)| first), now));
+        if copy.streams && self.retries.failure.is_none() {
+            self.retries.tries = 0;
         }
         // During a failover or a stall the standby has no primary to stream from, and its readers
         // may stay.
         let has_primary = orders.primary_heard
-            && !self.is_connecting
+            && !self.stream.is_connecting
             && orders.ledger.is_some_and(Ledger::is_served);
         let grace = if has_primary { GRACE } else { self.service.lag_limits().1 };
         if has_primary && !copy.streams && before.staleness(&self.service).is_none() {
             // The stream may have broken only now, however long ago the last check was.
-            self.fresh_at = now;
+            self.stream.fresh_at = now;
         }
         // Only the coordinator can tell the lag of a standby that reports nothing but a position.
         let is_dropped = copy.score.is_some()
@@ -252,27 +247,27 @@ impl ReplicaController {
         let too_far = || is_dropped.then(|| "it is too far behind".to_owned());
         match copy.staleness(&self.service).or_else(too_far) {
             None if orders.ledger.is_some() => {
-                self.fresh_at = now;
+                self.stream.fresh_at = now;
                 self.set_role(Some(STANDBY), "");
             }
-            Some(why) if self.role == Some(PRIMARY) || now.since(self.fresh_at) > grace => {
+            Some(why)
+                if self.copy.role == Some(PRIMARY) || now.since(self.stream.fresh_at) > grace =>
+            {
                 self.set_role(None, &why);
             }
             _ => {}
         }
     }
 
-    /// A primary that has recovered shows commits that never reached its standby. Its address waits
-    /// until the standby has them, or a failover would take back data that a client has read.
+    /// Ends [`CopyState::CatchingUp`] when the standbys have what the primary has recovered.
     pub(super) fn open_to_clients(&mut self, orders: &Orders<'_>) {
-        let Some(ledger) = orders.ledger.filter(|_| self.catching_up && self.rollback.is_none())
-        else {
+        let (Some(ledger), CopyState::CatchingUp) = (orders.ledger, self.copy.state()) else {
             return;
         };
         let has_all =
             |node| self.feed.streams().get(node).is_some_and(|one| one.caught_up.is_some());
-        if self.server() == Server::Primary && ledger.all(SyncState::InSync).all(has_all) {
-            self.catching_up = false;
+        if ledger.all(SyncState::InSync).all(has_all) {
+            self.copy.finish_catching_up();
             self.set_role(Some(PRIMARY), "");
         }
     }
@@ -287,16 +282,9 @@ impl ReplicaController {
         }
     }
 
-    fn set_server(&mut self, server: Server) {
-        let copy = self.copy.get_or_insert_default();
-        (copy.server, copy.streams, copy.timeline, copy.position) = (server, false, None, None);
-        (copy.lag_bytes, copy.lag_age, copy.stopped_at) = (None, None, None);
-        (copy.settings, copy.data_position, copy.republished) = (None, None, None);
-    }
-
     fn set_role(&mut self, role: Option<&'static str>, why: &str) {
         let (service, reason) = (self.service.id.clone(), why.to_owned());
-        let event = match (std::mem::replace(&mut self.role, role), role) {
+        let event = match (std::mem::replace(&mut self.copy.role, role), role) {
             (Some(before), None) => EventData::RoleEnded { service, role: before.into(), reason },
             (before, Some(now)) if before != role => {
                 EventData::RoleChanged { service, role: now.into(), before: None }

@@ -28,7 +28,7 @@ impl Standby {
             now: Time::default(),
             calls: 0,
         };
-        standby.controller.follows = Some(NodeId::new("alpha"));
+        standby.controller.copy.follow(Some(NodeId::new("alpha")));
         let first = standby.next_check(false);
         standby.answer(&first, &[("settings", "checked"), ("pending_restart", "shared_buffers")]);
         standby
