@@ -97,8 +97,10 @@ pub(crate) fn commits_wait(managed: &ManagedStatus) -> bool {
     let is_in_charge = primary.is_some() && matches!(ledger.term(), Term::Opening | Term::Serving);
 
     let is_away = |node: &NodeId| {
-        // A primary with a score does not know whether its standbys stream.
-        managed.copies.get(node).is_none_or(|copy| copy.score.is_some() && !copy.streams)
+        managed
+            .copies
+            .get(node)
+            .is_none_or(|copy| copy.standbys_report_themselves() && !copy.streams)
             || stream(managed, node).is_some_and(|one| one.missing)
     };
     let awaited = ledger.awaited();

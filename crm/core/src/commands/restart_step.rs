@@ -133,9 +133,7 @@ impl Step<'_> {
         self.check_validation()?;
 
         let is_checked = self.servers.copies.get(node).is_some_and(|copy| {
-            copy.server == Server::Primary
-                && copy.under >= ordered
-                && (copy.position.is_some() || copy.score.is_some())
+            copy.server == Server::Primary && copy.under >= ordered && copy.rank().is_some()
         });
         let serves = is_checked && self.progress.runs(self.group);
         await_that(serves, format!("the new server on {node} has not been checked yet"))

@@ -118,11 +118,10 @@ impl Candidates<'_> {
             && !self.has_scored_successor()
     }
 
-    /// With a score, nothing shows that a stopped primary still has its data. A standby
-    /// that has kept running therefore comes first.
+    /// A standby that has kept running comes before a stopped primary that may have lost data.
     fn has_scored_successor(&self) -> bool {
         self.others().any(|(node, copy)| {
-            copy.score.is_some()
+            copy.may_lose_data_unnoticed()
                 && self.usable.contains(node)
                 && self.promotable(node, copy).and(self.recorded(node)).is_ok()
         })
@@ -180,8 +179,8 @@ impl Candidates<'_> {
             let primary = &self.ledger.primary;
             return Err(format!("it may lack the last writes of node {primary}"));
         }
-        match (copy.server, copy.score.map(Position).or(copy.position)) {
-            (Server::Standby, _) if copy.score == Some(0) => Err("its score is 0".to_owned()),
+        match (copy.server, copy.rank()) {
+            (Server::Standby, _) if copy.is_barred() => Err("its score is 0".to_owned()),
             (Server::Standby, Some(position)) => Ok(position),
             (Server::Starting, _) => Err("its standby is starting".to_owned()),
             _ if copy.data == Data::Primary => Err("its data are those of an old primary".into()),
@@ -208,10 +207,9 @@ impl Candidates<'_> {
         let judged: Vec<_> = self.others().map(judge).collect();
         let usable = judged.iter().filter(|(node, _)| self.usable.contains(node));
         let latest = usable.filter_map(|(node, at)| Some((*at.as_ref().ok()?, *node))).max();
-        let is_scored = self.others().any(|(_, copy)| copy.score.is_some());
+        let is_scored = self.others().any(|(_, copy)| copy.has_optional_rank());
         for (node, position) in judged {
             let verdict = position.and_then(|position| match latest {
-                // A score is only a preference, which a switchover overrides.
                 _ if is_scored && self.is_moved(vacancy) => Ok(()),
                 Some((best, other)) if is_scored && best > position => {
                     Err(format!("node {other} has a higher score"))
@@ -262,7 +260,8 @@ impl Candidates<'_> {
             return self.ledger.consult_holders(node, report).map(|()| position);
         }
         self.recorded(node)?;
-        let may_lack = self.ledger.standing(node) == Some(SyncState::Near) && copy.score.is_none();
+        let may_lack =
+            self.ledger.standing(node) == Some(SyncState::Near) && !copy.may_lose_data_unnoticed();
         if may_lack && (self.primary_can_open() || self.primary_expected) {
             return Err(format!("it may lack commits that node {} has", self.ledger.primary));
         }

@@ -3,6 +3,7 @@
 //! - `ledger`: the record's facts about the service.
 //! - `term`: the states of its primary, and the changes between them.
 //! - `replica_report`: each node's report about its copy of the data.
+//! - `ranking`: how that report is read if the agent ranks its copy by a score.
 //! - `settings_report`: the part of that report about the server's settings.
 //! - `restart_run`: how far `crm service restart` has come.
 //! - `progress`: the furthest known log positions, which reveal a copy that was restored from a
@@ -11,6 +12,7 @@
 
 mod ledger;
 mod progress;
+mod ranking;
 mod replica_report;
 mod restart_run;
 mod settings_report;

@@ -205,13 +205,6 @@ impl CopyReport {
         }
     }
 
-    /// Whether its agent can replace the data with a new copy. One with a score shows that by
-    /// always reporting `renewed`.
-    #[must_use]
-    pub fn can_be_renewed(&self) -> bool {
-        self.score.is_none() || self.renewed.is_some()
-    }
-
     /// The slots in use on this primary that would be lost if that standby took over.
     #[must_use]
     pub fn slots_missing_on(&self, standby: Option<&CopyReport>) -> Vec<&str> {

@@ -24,7 +24,7 @@ impl ManagedStatus {
                 && copy.unfit.is_none()
                 && !copy.behind
                 && !self.ledger.as_ref().is_some_and(|ledger| ledger.lacks_final_writes(copy))
-                && copy.score != Some(0)
+                && !copy.is_barred()
         })
     }
 

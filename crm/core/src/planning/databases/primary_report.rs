@@ -64,9 +64,8 @@ pub(super) fn note_primary_report(
         is_absent(node) || ledger.renew.contains_key(node) || !copy_of(node).is_none_or(runs)
     };
     let is_asynchronous = |node: &NodeId| service.policy.asynchronous.contains(node);
-    // A primary with a score does not report its standbys, so each one's own report counts.
     let mut streams = primary.standbys.clone();
-    if primary.score.is_some() {
+    if primary.standbys_report_themselves() {
         for node in service.nodes.iter().filter(|node| **node != ledger.primary) {
             let copy = copy_of(node);
             let has_fallen_back = copy.is_some_and(|copy| ledger.has_fallen_back(node, copy));
@@ -139,14 +138,7 @@ fn note_promotion(
     primary: &CopyReport,
     stamp: Stamp,
 ) -> Option<EventData> {
-    let timeline = match (primary.timeline, primary.score) {
-        (Some(timeline), _) => timeline,
-        // An agent with a score knows no timelines, so the promotions are counted instead.
-        (None, Some(_)) => {
-            ledger.promotions.last().map_or(1, |last| last.timeline.saturating_add(1))
-        }
-        (None, None) => return None,
-    };
+    let timeline = primary.timeline_after(ledger.promotions.last())?;
     if ledger.system.is_empty() {
         ledger.system = primary.system.clone()?;
     }

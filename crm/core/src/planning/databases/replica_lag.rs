@@ -79,5 +79,5 @@ fn primary_position(scene: Scene<'_>, next: &Record, service: &Service) -> Optio
     let serves = grant.state == GrantState::Held
         && copy.server == Server::Primary
         && copy.under >= grant.since;
-    copy.position.filter(|_| serves && copy.score.is_some())
+    copy.position.filter(|_| serves && copy.standbys_report_themselves())
 }

@@ -2,7 +2,7 @@
 
 use super::Databases;
 use crate::data::record::Record;
-use crate::data::replication::Server;
+use crate::data::replication::{CopyReport, Server};
 use crate::model::SyncMode;
 use crate::placement::{Hold, Holds, Placement};
 use crate::planning::copies::{ShutdownWaits, stays_for_copy};
@@ -12,7 +12,7 @@ use crate::planning::served::serving_node;
 use crate::types::time::Span;
 use crm_collections::SortedMap;
 
-/// A standby with a score may need as long for its backlog as the primary did, while clients wait.
+/// Clients wait while the successor applies its backlog.
 const BACKLOG_MAX: Span = Span::secs(2);
 
 impl Databases {
@@ -33,7 +33,7 @@ impl Databases {
             let to = placement.groups().get(&group).and_then(|choice| choice.node.as_ref());
             let Some(to) = to.filter(|to| *to != owner) else { continue };
 
-            let backlog = scene.copy_on(service, to).and_then(|it| it.score.and(it.lag_age));
+            let backlog = scene.copy_on(service, to).and_then(CopyReport::backlog);
             if backlog > Some(BACKLOG_MAX) {
                 holds.push((group.clone(), Hold::Move(stays_for_copy(scene, owner, &group, to))));
             }

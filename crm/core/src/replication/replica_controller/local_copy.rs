@@ -101,7 +101,7 @@ impl LocalCopy {
     /// primary, which must not hold up an election.
     pub(super) fn begin_start(&mut self) {
         if let Some(report) = &mut self.report
-            && (report.server == Server::Stopped || (report.score.is_some() && !report.streams))
+            && (report.server == Server::Stopped || report.may_block_in_start())
         {
             report.server = Server::Starting;
         }

@@ -300,7 +300,9 @@ impl ReplicaController {
 
     /// Whether the primary is told for which standbys to wait, and keeps track of them.
     fn tracks_standbys(&self, copy: &CopyReport) -> bool {
-        copy.score.is_none() || self.service.sync != SyncMode::Off || self.commits_wait
+        !copy.standbys_report_themselves()
+            || self.service.sync != SyncMode::Off
+            || self.commits_wait
     }
 
     fn asked_action(&self) -> Option<Action> {

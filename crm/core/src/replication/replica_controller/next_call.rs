@@ -114,7 +114,7 @@ impl ReplicaController {
     /// outlasts a quick reboot. A primary with a score may have lost data in that reboot unnoticed,
     /// and its standbys would copy the loss.
     fn needs_election(&self, ledger: &Ledger, copy: &CopyReport) -> bool {
-        copy.score.is_some()
+        copy.may_lose_data_unnoticed()
             && copy.server == Server::Stopped
             && !ledger.standbys.is_empty()
             && !self.copy.may_reopen

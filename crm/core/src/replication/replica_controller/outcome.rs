@@ -42,13 +42,7 @@ impl ReplicaController {
             Action::Start if done => self.copy.follow(call.lead.map(|lead| lead.primary)),
             Action::Promote if done => {
                 self.feed = StandbyTracker::default();
-                let copy = self.copy.promote();
-                // The address does not wait for the next status check. The record that grants it
-                // must also have the position from which the standbys will replicate.
-                if copy.score.is_some() {
-                    (copy.under, copy.published) = (call.under, published(&result));
-                    (copy.fork, copy.end) = (None, None);
-                }
+                self.copy.promote().note_promotion(call.under, published(&result));
             }
             Action::Sync => {
                 let reported = result.attributes.get("position").filter(|_| done);
@@ -189,12 +183,12 @@ impl ReplicaController {
             CopyState::CatchingUp | CopyState::Primary if orders.names_own() => {
                 let holders = orders.ledger.map(Ledger::holders).unwrap_or_default();
                 self.commits_wait = result.attributes.contains_key("awaits");
-                match copy.score {
-                    None => self.feed.read_status(now, &self.service, orders.own, &holders, result),
-                    _ if self.tracks_standbys(&copy) => {
-                        self.feed.read_wait(&self.service, orders.own, result)
-                    }
-                    _ => self.feed = StandbyTracker::default(),
+                if !self.tracks_standbys(&copy) {
+                    self.feed = StandbyTracker::default();
+                } else if copy.standbys_report_themselves() {
+                    self.feed.read_wait(&self.service, orders.own, result);
+                } else {
+                    self.feed.read_status(now, &self.service, orders.own, &holders, result);
                 }
                 let is_open = self.copy.state() == CopyState::Primary;
                 if is_open && orders.granted && orders.phase != GroupPhase::Starting {
@@ -218,12 +212,8 @@ impl ReplicaController {
     /// A standby has its role while it streams within the limits of lag.
     fn judge_standby(&mut self, orders: &Orders<'_>, before: &CopyReport, copy: &CopyReport) {
         let now = orders.now;
-        // A new start repairs nothing if the agent ranks by score, and may discard the data.
-        let should_stream = orders.ledger.is_some_and(Ledger::is_served);
-        let stalls = (should_stream && !copy.streams)
-            && copy.score.is_none()
-            && copy.position.is_some()
-            && copy.position == before.position;
+        let is_served = orders.ledger.is_some_and(Ledger::is_served);
+        let stalls = is_served && copy.is_stalled_since(before);
         self.stream.stalled =
             stalls.then(|| (self.stream.stalled.map_or(now, |(first, _)| first), now));
         if copy.streams && self.retries.failure.is_none() {
@@ -231,18 +221,13 @@ impl ReplicaController {
         }
         // During a failover or a stall the standby has no primary to stream from, and its readers
         // may stay.
-        let has_primary = orders.primary_heard
-            && !self.stream.is_connecting
-            && orders.ledger.is_some_and(Ledger::is_served);
+        let has_primary = orders.primary_heard && !self.stream.is_connecting && is_served;
         let grace = if has_primary { GRACE } else { self.service.lag_limits().1 };
         if has_primary && !copy.streams && before.staleness(&self.service).is_none() {
             // The stream may have broken only now, however long ago the last check was.
             self.stream.fresh_at = now;
         }
-        // Only the coordinator can tell the lag of a standby that reports nothing but a position.
-        let is_dropped = copy.score.is_some()
-            && copy.position.is_some()
-            && copy.lag_bytes.is_none()
+        let is_dropped = copy.leaves_lag_to_coordinator()
             && orders.ledger.is_some_and(|it| it.is_served() && it.standing(orders.own).is_none());
         let too_far = || is_dropped.then(|| "it is too far behind".to_owned());
         match copy.staleness(&self.service).or_else(too_far) {
