@@ -1,4 +1,5 @@
 //! An agent's description of itself. Built-in, added and OCF agents share this one type.
+//! [`replica`] has the report of a managed service's agent.
 //!
 //! The crate is pure and contains no agent, so that the core and the configuration can use it.
 
@@ -10,6 +11,7 @@ mod claims;
 pub mod committed;
 mod duration;
 mod ocf;
+pub mod replica;
 mod settings_check;
 
 use serde::{Deserialize, Deserializer, Serialize};

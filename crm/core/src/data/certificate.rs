@@ -3,9 +3,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The attribute of a managed service's `status`: `SECONDS_SINCE_1970 DESCRIPTION`.
-pub(crate) const ATTRIBUTE: &str = "certificate_expires";
-
 /// A certificate that expires within two weeks, or has expired.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(default)]
@@ -14,13 +11,4 @@ pub struct ExpiringCertificate {
     pub expires_at: u64,
     /// Names it for the operator: `the certificate /etc/ssl/db.crt`.
     pub description: String,
-}
-
-impl ExpiringCertificate {
-    /// Reads the value of the [`ATTRIBUTE`].
-    pub(crate) fn parse(value: &str) -> Option<ExpiringCertificate> {
-        let (seconds, description) = value.split_once(' ')?;
-        let expires_at = seconds.parse().ok()?;
-        Some(ExpiringCertificate { expires_at, description: description.to_owned() })
-    }
 }

@@ -9,12 +9,13 @@
 //! previous primary is eligible.
 
 use crate::data::packet::Eligibility;
-use crate::data::replication::{CopyReport, Data, LogPoint, Position, Server};
+use crate::data::replication::{CopyReport, Data, LogPoint, Server};
 use crate::data::replication::{Ledger, SyncState, Term, Vacancy};
 use crate::model::{Service, SyncMode};
 use crate::rules::Rule;
 use crate::types::id::NodeId;
 use crm_collections::{SortedMap, SortedSet};
+use crm_metadata::replica::LogEnd;
 
 /// The coordinator's view of a service.
 #[derive(Clone, Debug)]
@@ -170,7 +171,7 @@ impl Candidates<'_> {
     }
 
     /// The position of a standby whose server could be promoted. A score stands in for it.
-    fn promotable(&self, node: &NodeId, copy: &CopyReport) -> Result<Position, String> {
+    fn promotable(&self, node: &NodeId, copy: &CopyReport) -> Result<LogEnd, String> {
         self.allowed(node)?;
         if let Some(why) = self.ledger.defect(copy).or(copy.unfit.as_deref()) {
             return Err(why.to_owned());
@@ -181,7 +182,7 @@ impl Candidates<'_> {
         }
         match (copy.server, copy.rank()) {
             (Server::Standby, _) if copy.is_barred() => Err("its score is 0".to_owned()),
-            (Server::Standby, Some(position)) => Ok(position),
+            (Server::Standby, Some(rank)) => Ok(rank.into()),
             (Server::Starting, _) => Err("its standby is starting".to_owned()),
             _ if copy.data == Data::Primary => Err("its data are those of an old primary".into()),
             (Server::Stopped, _) => Err("its standby does not run".to_owned()),
@@ -229,14 +230,14 @@ impl Candidates<'_> {
         copy: &CopyReport,
         old: Option<&CopyReport>,
         vacancy: Vacancy,
-    ) -> Result<Position, String> {
+    ) -> Result<LogEnd, String> {
         // A promotion that never took effect has acknowledged nothing, so the primary before it
-        // still has everything.
+        // still has everything, wherever its log ends.
         let in_vain = old.map_or(vacancy.left_unpromoted, CopyReport::is_unpromoted);
         let goes_back = in_vain && self.ledger.former() == Some(node);
         let believed = copy.data == Data::Primary && !Rule::OldPrimaryRejoins.holds();
         if (goes_back || believed) && self.ledger.defect(copy).is_none() {
-            return Ok(Position(u64::MAX));
+            return Ok(LogEnd::Unknown);
         }
         let position = self.promotable(node, copy)?;
         let known = self.ledger.progress.as_ref().filter(|_| Rule::StandbyIsIdentified.holds());

@@ -1,12 +1,12 @@
 //! The primary tracks its standbys from one `status` call to the next.
 
-use crate::data::operation::OpResult;
 use crate::data::replication::SyncOrder;
 use crate::data::replication::{Position, Stream};
 use crate::model::Service;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
 use crm_collections::{SortedMap, SortedSet};
+use crm_metadata::replica::ReplicaReport;
 use std::collections::VecDeque;
 
 /// A standby that has not streamed for this long is missing. It needs a moment to connect to a
@@ -54,39 +54,32 @@ impl StandbyTracker {
         service: &Service,
         own: &NodeId,
         holders: &SortedSet<&NodeId>,
-        result: &OpResult,
+        report: &ReplicaReport,
     ) {
-        let attribute = |name: &str| result.attributes.get(name).map_or("", String::as_str);
         let (max_bytes, max_age) = service.lag_limits();
-        let Some(position) = Position::parse(attribute("position")) else {
+        let Some(position) = report.position else {
             // The server refuses the agent's connection, so its standbys may fall behind unnoticed.
             if self.marks.back().is_some_and(|(at, _)| now.since(*at) > max_age) {
                 self.streams.values_mut().for_each(|stream| stream.near = Some(false));
             }
             // Commits that wait for the standbys may be occupying every connection.
-            let waited = attribute("frozen_ms").parse::<u32>().map(|it| Span::millis(it.into()));
-            if waited.is_ok_and(|waited| waited >= LONGEST_BLIND_WAIT) {
+            if report.frozen_ms.is_some_and(|it| Span::millis(it.into()) >= LONGEST_BLIND_WAIT) {
                 for stream in self.streams.values_mut() {
                     (stream.streams, stream.missing) = (false, true);
                 }
             }
             return;
         };
-        let awaits: Vec<&str> = attribute("awaits").split_whitespace().collect();
-        // An agent that does not report this always waits for all.
-        let any = result.attributes.get("awaits_any").map(|value| value == "yes");
-        self.applied.take_if(|applied| {
-            !applied.awaited.keys().map(NodeId::as_str).eq(awaits.clone())
-                || any.is_some_and(|any| any != applied.any)
-        });
+        let (awaits, any) = (report.awaits.as_deref().unwrap_or_default(), report.awaits_any);
+        self.applied.take_if(|it| !is_order(awaits, it) || any.is_some_and(|any| any != it.any));
         // R32: a failover would not consult any other replica that can acknowledge a commit alone.
-        let is_holder = |name: &&str| holders.iter().any(|node| node.as_str() == *name);
+        let is_holder = |name: &String| holders.iter().any(|node| node.as_str() == name);
         let is_bypassed = any == Some(true) && !awaits.iter().all(is_holder);
         let due = self.mark(now, position, max_age);
         self.last.retain(|node, _| service.nodes.contains(node));
         self.streams.clear();
         for node in service.nodes.iter().filter(|node| *node != own) {
-            let flushed = value_of(attribute("standbys"), node).and_then(Position::parse);
+            let flushed = value_of(&report.standbys, node);
             let last = self.last.entry(node.clone()).or_insert((now, None));
             if flushed.is_some() {
                 *last = (now, flushed);
@@ -95,12 +88,11 @@ impl StandbyTracker {
             let lag_bytes = last.1.map(|has| position.0.saturating_sub(has.0));
             let near = lag_bytes.map(|lag| lag <= max_bytes && last.1 >= due);
             let passed = self.applied.as_ref().filter(|_| flushed >= Some(self.barrier));
-            let (copied, to_copy) =
-                progress(value_of(attribute("copying"), node)).unwrap_or_default();
+            let (copied, to_copy) = value_of(&report.copying, node).unwrap_or_default();
             let stream = Stream {
                 streams: flushed.is_some(),
                 missing,
-                awaited: awaits.contains(&node.as_str()) && !is_bypassed,
+                awaited: is_listed(awaits, node) && !is_bypassed,
                 caught_up: passed.and_then(|order| order.awaited.get(node)).copied(),
                 passed: passed.and_then(|order| order.since),
                 near: near.or(missing.then_some(false)),
@@ -108,9 +100,7 @@ impl StandbyTracker {
                 lag_bytes,
                 copied,
                 to_copy,
-                duplicated: attribute("duplicates")
-                    .split_whitespace()
-                    .any(|it| it == node.as_str()),
+                duplicated: is_listed(&report.duplicates, node),
             };
             self.streams.insert(node.clone(), stream);
         }
@@ -118,16 +108,15 @@ impl StandbyTracker {
 
     /// Like [`Self::read_status`] for a primary with a score, which knows only whether its commits
     /// wait. The coordinator compares the barrier with each standby's own report.
-    pub(super) fn read_wait(&mut self, service: &Service, own: &NodeId, result: &OpResult) {
-        if !result.attributes.contains_key("position") {
+    pub(super) fn read_wait(&mut self, service: &Service, own: &NodeId, report: &ReplicaReport) {
+        if report.position.is_none() {
             return;
         }
-        let awaits = result.attributes.get("awaits").map_or("", String::as_str);
-        let awaited = || awaits.split_whitespace();
-        self.applied.take_if(|applied| !applied.awaited.keys().map(NodeId::as_str).eq(awaited()));
+        let awaits = report.awaits.as_deref().unwrap_or_default();
+        self.applied.take_if(|applied| !is_order(awaits, applied));
 
         let stream = |node: &NodeId| Stream {
-            awaited: awaited().any(|it| it == node.as_str()),
+            awaited: is_listed(awaits, node),
             caught_up: self.applied.as_ref().and_then(|order| order.awaited.get(node)).copied(),
             barrier: Some(self.barrier),
             ..Stream::default()
@@ -149,12 +138,15 @@ impl StandbyTracker {
     }
 }
 
-/// The value of a node in `alpha=1 beta=2`.
-fn value_of<'a>(list: &'a str, node: &NodeId) -> Option<&'a str> {
-    list.split_whitespace().find_map(|pair| pair.strip_prefix(node.as_str())?.strip_prefix('='))
+/// Whether the server waits for exactly the standbys of this order.
+fn is_order(awaits: &[String], order: &SyncOrder) -> bool {
+    order.awaited.keys().map(NodeId::as_str).eq(awaits)
 }
 
-fn progress(text: Option<&str>) -> Option<(u64, u64)> {
-    let (done, all) = text?.split_once('/')?;
-    Some((done.parse().ok()?, all.parse().ok()?))
+fn is_listed(names: &[String], node: &NodeId) -> bool {
+    names.iter().any(|name| name == node.as_str())
+}
+
+fn value_of<T: Copy>(list: &[(String, T)], node: &NodeId) -> Option<T> {
+    list.iter().find(|(name, _)| name == node.as_str()).map(|(_, value)| *value)
 }

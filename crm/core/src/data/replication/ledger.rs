@@ -1,10 +1,10 @@
 //! The ledger: the record's facts about one managed service.
 
-use super::SOME_DATA;
 use super::progress::{LogPoint, Progress, Rollback};
-use super::replica_report::{CopyReport, Data, Position};
+use super::replica_report::CopyReport;
 use super::restart_run::RestartRun;
 use super::sync_quorum::SyncQuorum;
+use super::{Data, Position, SOME_DATA};
 use crate::model::{Service, SyncMode};
 use crate::types::id::{NodeId, Stamp};
 use crm_collections::SortedMap;

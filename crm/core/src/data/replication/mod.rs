@@ -19,10 +19,11 @@ mod settings_report;
 mod sync_quorum;
 mod term;
 
+pub use crm_metadata::replica::{Data, Position};
 pub use ledger::{Ledger, Promotion, Standby, SyncState};
 pub use progress::{LogPoint, Progress, Rollback};
-pub use replica_report::{CopyReport, Data, Position, Server, Stream};
-pub(crate) use replica_report::{published, why_failed};
+pub use replica_report::{CopyReport, Server, Stream};
+pub(crate) use replica_report::{publishable, why_failed};
 pub use restart_run::{RestartMethod, RestartRun, ServerRestart};
 pub use settings_report::SettingsReport;
 pub(crate) use sync_quorum::SyncOrder;

@@ -5,7 +5,7 @@
 //! any node has reported, and repeats them in its heartbeats. The record stores them whenever it
 //! changes for another reason, and whenever the log enters a new segment.
 
-use super::replica_report::Position;
+use super::Position;
 use crate::types::id::{NodeId, Stamp};
 use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};

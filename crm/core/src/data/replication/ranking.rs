@@ -1,8 +1,9 @@
 //! What follows from the way in which an agent ranks its copy: by a position in a log with
 //! timelines, as PostgreSQL does, or by a score.
 
+use super::Position;
 use super::ledger::Promotion;
-use super::replica_report::{CopyReport, Position};
+use super::replica_report::CopyReport;
 use crate::types::id::Stamp;
 use crate::types::time::Span;
 

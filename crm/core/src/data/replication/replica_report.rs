@@ -3,42 +3,20 @@
 
 use super::progress::{LogPoint, Rollback};
 use super::settings_report::SettingsReport;
-use super::{PRIMARY, STANDBY};
-use crate::data::certificate::{self, ExpiringCertificate};
+use super::{Data, Position};
+use crate::data::certificate::ExpiringCertificate;
 use crate::data::operation::{OpOutcome, OpResult};
 use crate::model::Service;
 use crate::types::id::{NodeId, Stamp};
 use crate::types::time::Span;
 use crm_collections::SortedMap;
+use crm_metadata::replica::{LogEnd, ReplicaReport, Role};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 const PUBLISHED_MAX: usize = 512;
 
-/// A position in the write-ahead log, in bytes.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-#[serde(transparent)]
-pub struct Position(pub u64);
-
-impl Position {
-    /// Reads `16/B374D848`.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Position> {
-        let (high, low) = text.split_once('/')?;
-        let half = |half: &str| u32::from_str_radix(half, 16).ok().map(u64::from);
-        Some(Position(half(high)? << 32 | half(low)?))
-    }
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{:X}/{:X}", self.0 >> 32, self.0 & 0xffff_ffff)
-    }
-}
-
-/// The server that runs on the data.
+/// The server that runs on the data, as its node reports it. The node's own `CopyState` has more
+/// detail, and describes the changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Server {
@@ -49,20 +27,6 @@ pub enum Server {
     /// The node makes a standby of its data: it recovers, rewinds or copies them.
     Starting,
     Standby,
-    Primary,
-}
-
-/// The contents of the data directory.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Data {
-    #[default]
-    Unknown,
-    Empty,
-    /// A rewind has begun, and its result has not streamed yet.
-    Rewinding,
-    Standby,
-    /// A server that is started on them takes writes.
     Primary,
 }
 
@@ -153,54 +117,49 @@ pub struct Stream {
 }
 
 impl CopyReport {
-    /// Reads the result of a `status` that began under this record.
-    pub(crate) fn read(result: &OpResult, under: Stamp) -> CopyReport {
-        let text = |name: &str| result.attributes.get(name).map(String::as_str);
-        let number = |name: &str| text(name).and_then(|value| value.parse::<u64>().ok());
-        let position = |name: &str| text(name).and_then(Position::parse);
-        let data = match text("data") {
-            Some("empty") => Data::Empty,
-            Some("rewinding") => Data::Rewinding,
-            Some(STANDBY) => Data::Standby,
-            Some(PRIMARY) => Data::Primary,
-            _ => Data::Unknown,
-        };
+    /// Reads the result of a `status` that began under this record, and its `report`.
+    pub(crate) fn read(result: &OpResult, report: &ReplicaReport, under: Stamp) -> CopyReport {
+        let data = report.data.unwrap_or_default();
         // A server without a free connection reports no role. It still has the role that its data
         // show.
-        let server = match (result.outcome, text("role").or(text("data"))) {
-            (OpOutcome::NotRunning, _) => Server::Stopped,
-            (OpOutcome::Done, Some(PRIMARY)) => Server::Primary,
-            (OpOutcome::Done, Some(STANDBY)) => Server::Standby,
-            _ => Server::Unknown,
-        };
-        let warnings = ["degraded", "query", "wrong_replica", "warning"];
-        let warning = warnings.into_iter().find_map(text).map(str::to_owned);
-        let slots = text("logical_slots").unwrap_or_default().split_whitespace();
+        let server =
+            match (result.outcome, report.role, data) {
+                (OpOutcome::NotRunning, ..) => Server::Stopped,
+                (OpOutcome::Done, Some(Role::Primary), _)
+                | (OpOutcome::Done, None, Data::Primary) => Server::Primary,
+                (OpOutcome::Done, Some(Role::Standby), _)
+                | (OpOutcome::Done, None, Data::Standby) => Server::Standby,
+                _ => Server::Unknown,
+            };
+        let warnings = [&report.degraded, &report.query, &report.wrong_replica, &report.warning];
+        let warning = warnings.into_iter().find_map(Option::clone);
+        let certificate =
+            |(expires_at, description)| ExpiringCertificate { expires_at, description };
         CopyReport {
             under,
             server,
             data,
-            system: text("system").map(str::to_owned),
-            timeline: text("timeline").and_then(|value| value.parse().ok()),
-            fork: position("fork"),
-            position: position("position"),
-            stopped_at: position("stopped_at"),
-            streams: server == Server::Standby && text("streams") == Some("yes"),
-            lag_bytes: number("lag_bytes"),
-            lag_age: number("lag_seconds").map(Span::secs),
-            unfit: text("unfit").map(str::to_owned),
+            system: report.system.clone(),
+            timeline: report.timeline,
+            fork: report.fork,
+            position: report.position,
+            stopped_at: report.stopped_at,
+            streams: server == Server::Standby && report.streams == Some(true),
+            lag_bytes: report.lag_bytes,
+            lag_age: report.lag_seconds.map(Span::secs),
+            unfit: report.unfit.clone(),
             problem: if server == Server::Unknown { Some(why_failed(result)) } else { warning },
-            lost: number("lost").unwrap_or(0),
-            cancelled: number("cancelled").unwrap_or(0),
-            renewed: text("renewed").map(str::to_owned),
-            end: position("end"),
-            score: number("score"),
-            published: published(result),
-            data_position: number("data_position"),
-            republished: text("republished").filter(|it| it.len() <= PUBLISHED_MAX).map(Into::into),
-            certificate: text(certificate::ATTRIBUTE).and_then(ExpiringCertificate::parse),
-            settings: SettingsReport::read(&result.attributes),
-            logical_slots: slots.map(str::to_owned).collect(),
+            lost: report.lost.unwrap_or(0),
+            cancelled: report.cancelled.unwrap_or(0),
+            renewed: report.renewed.clone(),
+            end: report.end.map(LogEnd::position),
+            score: report.score,
+            published: publishable(report.published.as_deref()),
+            data_position: report.data_position,
+            republished: publishable(report.republished.as_deref()),
+            certificate: report.certificate_expires.clone().map(certificate),
+            settings: SettingsReport::read(report),
+            logical_slots: report.logical_slots.clone(),
             ..CopyReport::default()
         }
     }
@@ -256,9 +215,9 @@ impl CopyReport {
     }
 }
 
-/// The attribute `published`, unless it is too long for every heartbeat and the record.
-pub(crate) fn published(result: &OpResult) -> Option<String> {
-    result.attributes.get("published").filter(|text| text.len() <= PUBLISHED_MAX).cloned()
+/// A published text, unless it is too long for every heartbeat and the record.
+pub(crate) fn publishable(text: Option<&str>) -> Option<String> {
+    text.filter(|text| text.len() <= PUBLISHED_MAX).map(str::to_owned)
 }
 
 /// Why a call failed, for the operator.

@@ -1,6 +1,7 @@
 //! A node's report about the settings of its running server.
 
 use crm_collections::{SortedMap, SortedSet};
+use crm_metadata::replica::ReplicaReport;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -23,24 +24,15 @@ pub struct SettingsReport {
 }
 
 impl SettingsReport {
-    /// Reads the attributes of a `status`; `None` if the agent has not checked the settings.
-    pub(crate) fn read(attributes: &SortedMap<String, String>) -> Option<SettingsReport> {
-        attributes.get("settings")?;
-        let text = |name: &str| attributes.get(name).map_or("", String::as_str);
-        let names = |name: &str| text(name).split_whitespace().map(str::to_owned).collect();
-        let values = attributes.iter().filter(|(name, _)| name.starts_with("values_"));
-        Some(SettingsReport {
-            pending_restart: names("pending_restart"),
-            lowered: names("lowered"),
-            held: names("held"),
-            overridden: pairs(text("overridden")).collect(),
-            fault: attributes.get("settings_fault").cloned(),
-            values: values.flat_map(|(_, text)| pairs(text)).collect(),
+    /// `None` if the agent has not checked the settings.
+    pub(crate) fn read(report: &ReplicaReport) -> Option<SettingsReport> {
+        report.settings.map(|_| SettingsReport {
+            pending_restart: report.pending_restart.iter().cloned().collect(),
+            lowered: report.lowered.iter().cloned().collect(),
+            held: report.held.iter().cloned().collect(),
+            overridden: report.overridden.iter().cloned().collect(),
+            fault: report.settings_fault.clone(),
+            values: report.values.iter().cloned().collect(),
         })
     }
-}
-
-fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
-    let pairs = text.split_whitespace().filter_map(|word| word.split_once('='));
-    pairs.map(|(name, value)| (name.to_owned(), value.to_owned()))
 }

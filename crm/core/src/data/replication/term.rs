@@ -4,9 +4,10 @@
 //! change those fields. They assert in debug builds only, because a record may come from another
 //! release.
 
+use super::Position;
 use super::ledger::{Ledger, Promotion};
 use super::progress::{LogPoint, Progress, Rollback};
-use super::replica_report::{CopyReport, Position, Server};
+use super::replica_report::{CopyReport, Server};
 use crate::data::record::{Grant, GrantState};
 use crate::model::Service;
 use crate::types::id::{NodeId, Stamp};

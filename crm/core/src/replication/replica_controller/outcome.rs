@@ -6,12 +6,13 @@ use super::open_call::OpenCall;
 use super::{ControllerOutput, Orders, ROLLED_BACK, ReplicaController};
 use crate::data::operation::{Action, OpOutcome, OpResult};
 use crate::data::packet::GroupPhase;
-use crate::data::replication::{CopyReport, Ledger, PRIMARY, Position, STANDBY, Server, SyncState};
-use crate::data::replication::{published, why_failed};
+use crate::data::replication::{CopyReport, Ledger, PRIMARY, STANDBY, Server, SyncState};
+use crate::data::replication::{publishable, why_failed};
 use crate::data::silence::Silence;
 use crate::data::status::event::EventData;
 use crate::replication::standby_tracker::StandbyTracker;
 use crate::types::time::Span;
+use crm_metadata::replica::ReplicaReport;
 
 /// A standby keeps its role for this long outside the limits of lag, so that a burst of writes
 /// moves no address.
@@ -21,8 +22,9 @@ impl ReplicaController {
     pub(super) fn take_result(&mut self, orders: &Orders<'_>) {
         let Some(result) = self.open.as_mut().and_then(|open| open.result.take()) else { return };
         let Some(call) = self.open.take() else { return };
+        let report = ReplicaReport::from_attributes(&result.attributes);
         if call.action == Action::Status {
-            return self.status_ended(orders, &call, result);
+            return self.status_ended(orders, &call, result, &report);
         }
         let stops = matches!(call.action, Action::Stop | Action::Demote);
         let done =
@@ -42,12 +44,10 @@ impl ReplicaController {
             Action::Start if done => self.copy.follow(call.lead.map(|lead| lead.primary)),
             Action::Promote if done => {
                 self.feed = StandbyTracker::default();
-                self.copy.promote().note_promotion(call.under, published(&result));
+                let published = publishable(report.published.as_deref());
+                self.copy.promote().note_promotion(call.under, published);
             }
-            Action::Sync => {
-                let reported = result.attributes.get("position").filter(|_| done);
-                self.feed.apply(call.awaited, reported.and_then(|text| Position::parse(text)));
-            }
+            Action::Sync => self.feed.apply(call.awaited, report.position.filter(|_| done)),
             _ if stops => {
                 self.feed = StandbyTracker::default();
                 self.copy.stop(done);
@@ -100,24 +100,30 @@ impl ReplicaController {
         self.retries.failure = why.map(|why| (action, why));
     }
 
-    fn status_ended(&mut self, orders: &Orders<'_>, call: &OpenCall, mut result: OpResult) {
+    fn status_ended(
+        &mut self,
+        orders: &Orders<'_>,
+        call: &OpenCall,
+        mut result: OpResult,
+        report: &ReplicaReport,
+    ) {
         if call.cancelled {
             self.checks.is_stale = true;
         } else {
-            let mut copy = CopyReport::read(&result, call.under);
+            let mut copy = CopyReport::read(&result, report, call.under);
             if call.urgent && copy.server == Server::Standby && copy.settings.is_none() {
                 copy.settings =
                     self.copy.report.as_ref().and_then(|before| before.settings.clone());
             }
             self.check_log(orders, call.known.as_ref(), &mut copy);
-            if ["misnamed", "needs_restart"].iter().any(|it| result.attributes.contains_key(*it)) {
+            if report.misnamed || report.needs_restart {
                 // The next `start` restarts the standby.
                 self.copy.follow(None);
                 copy.streams = false;
             }
-            self.stream.is_connecting = result.attributes.contains_key("connecting");
+            self.stream.is_connecting = report.connecting;
             self.count_failed_checks(orders, call, &copy, &result);
-            self.apply_status_check(orders, copy, &result);
+            self.apply_status_check(orders, copy, report);
         }
         if call.asked && self.asked.as_ref().is_some_and(|asked| asked.is_demoted) {
             self.answer(OpResult::of(OpOutcome::Done));
@@ -167,7 +173,12 @@ impl ReplicaController {
         }
     }
 
-    fn apply_status_check(&mut self, orders: &Orders<'_>, mut copy: CopyReport, result: &OpResult) {
+    fn apply_status_check(
+        &mut self,
+        orders: &Orders<'_>,
+        mut copy: CopyReport,
+        report: &ReplicaReport,
+    ) {
         let now = orders.now;
         let before = self.copy.report.take().unwrap_or_default();
         if copy.server == Server::Unknown {
@@ -182,13 +193,13 @@ impl ReplicaController {
             CopyState::RolledBack => self.set_role(None, ROLLED_BACK),
             CopyState::CatchingUp | CopyState::Primary if orders.names_own() => {
                 let holders = orders.ledger.map(Ledger::holders).unwrap_or_default();
-                self.commits_wait = result.attributes.contains_key("awaits");
+                self.commits_wait = report.awaits.is_some();
                 if !self.tracks_standbys(&copy) {
                     self.feed = StandbyTracker::default();
                 } else if copy.standbys_report_themselves() {
-                    self.feed.read_wait(&self.service, orders.own, result);
+                    self.feed.read_wait(&self.service, orders.own, report);
                 } else {
-                    self.feed.read_status(now, &self.service, orders.own, &holders, result);
+                    self.feed.read_status(now, &self.service, orders.own, &holders, report);
                 }
                 let is_open = self.copy.state() == CopyState::Primary;
                 if is_open && orders.granted && orders.phase != GroupPhase::Starting {

@@ -6,7 +6,7 @@ use crate::models::agents::{Child, State};
 use crate::queue::Seat;
 use crate::world::World;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, RoleOrder};
-use crm_core::data::replication::{Data, PRIMARY, Position, STANDBY};
+use crm_metadata::replica::{Data, LogEnd, Position, ReplicaReport, Role};
 
 impl World {
     /// Ends a call for a managed service, and decides its effect and its result.
@@ -40,8 +40,7 @@ impl World {
             if child.action == Action::Status && copy.runs.is_none() {
                 result.outcome = OpOutcome::NotRunning;
             }
-            let said = self.attributes(number, seat, order).into_iter();
-            result.attributes.extend(said.map(|(name, value)| (name.to_owned(), value)));
+            result.attributes.extend(self.replica_report(number, seat, order).to_attributes());
         }
     }
 
@@ -124,50 +123,43 @@ impl World {
         order.names.get(node).cloned().unwrap_or_else(|| node.to_string())
     }
 
-    fn attributes(
-        &self,
-        number: usize,
-        seat: Seat,
-        order: &RoleOrder,
-    ) -> Vec<(&'static str, String)> {
+    fn replica_report(&self, number: usize, seat: Seat, order: &RoleOrder) -> ReplicaReport {
         let database = &self.databases[number];
         let copy = &database.copies[&seat];
-        let at = |position: u64| Position(position).to_string();
-        let mut said = vec![("data", format!("{:?}", copy.data).to_lowercase())];
+        let mut report = ReplicaReport {
+            data: Some(copy.data),
+            renewed: copy.renewed.map(|request| request.to_string()),
+            stopped_at: copy.stopped_at.map(Position),
+            position: copy.runs.map(|_| Position(copy.log.end)),
+            ..ReplicaReport::default()
+        };
         if copy.data != Data::Empty {
-            said.extend([
-                ("system", "7".to_owned()),
-                ("timeline", copy.log.timeline().to_string()),
-                ("fork", at(copy.log.last().1)),
-            ]);
-            said.extend((!copy.is_primary()).then(|| ("end", at(copy.log.end))));
+            report.system = Some("7".to_owned());
+            report.timeline = Some(copy.log.timeline());
+            report.fork = Some(Position(copy.log.last().1));
+            report.end = (!copy.is_primary()).then_some(LogEnd::At(Position(copy.log.end)));
         }
-        said.extend(copy.renewed.map(|request| ("renewed", request.to_string())));
-        said.extend(copy.stopped_at.map(|last| ("stopped_at", at(last))));
-        said.extend(copy.runs.map(|_| ("position", at(copy.log.end))));
+
         if copy.is_primary() {
             let name = |seat: &Seat| {
                 (self.machines[*seat].id.as_str(), self.connection_name(*seat, order))
             };
             let names: Vec<_> = database.copies.keys().map(name).collect();
             let standbys = names.iter().filter_map(|(node, name)| {
-                Some(format!("{node}={}", at(database.flushed_by(seat, name)?)))
+                Some(((*node).to_owned(), Position(database.flushed_by(seat, name)?)))
             });
             let node =
                 |awaited| names.iter().find(|(_, name)| name == awaited).map_or("?", |it| it.0);
-            said.extend([
-                ("role", PRIMARY.to_owned()),
-                ("awaits_any", if copy.awaits_any { "yes" } else { "no" }.to_owned()),
-                ("standbys", standbys.collect::<Vec<_>>().join(" ")),
-                ("awaits", copy.awaits.iter().map(node).collect::<Vec<_>>().join(" ")),
-            ]);
+            report.role = Some(Role::Primary);
+            report.standbys = standbys.collect();
+            report.awaits = Some(copy.awaits.iter().map(node).map(str::to_owned).collect());
+            report.awaits_any = Some(copy.awaits_any);
         } else if copy.is_standby() {
-            said.push(("role", STANDBY.to_owned()));
-            said.extend(copy.streams.then(|| ("streams", "yes".to_owned())));
             let follows = order.primary.as_ref() != Some(&self.machines[seat].id);
-            let misnamed = follows && copy.name != self.connection_name(seat, order);
-            said.extend(misnamed.then(|| ("misnamed", "yes".to_owned())));
+            report.role = Some(Role::Standby);
+            report.streams = copy.streams.then_some(true);
+            report.misnamed = follows && copy.name != self.connection_name(seat, order);
         }
-        said
+        report
     }
 }

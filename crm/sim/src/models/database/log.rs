@@ -17,8 +17,8 @@ impl Log {
         self.end += 1;
     }
 
-    pub(super) fn timeline(&self) -> usize {
-        self.lines.len()
+    pub(super) fn timeline(&self) -> u32 {
+        self.lines.len() as u32
     }
 
     /// The newest timeline, and where it begins.
