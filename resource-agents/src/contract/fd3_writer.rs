@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::Write;
 
 use crate::contract::fd3_line::{Line, Watch};
+use crm_metadata::replica::ReplicaReport;
 
 /// The channel to the daemon. If descriptor 3 is not open, lines are discarded.
 #[derive(Debug)]
@@ -60,6 +61,13 @@ impl Channel {
             self.is_degraded.set(true);
         }
         self.send(&Line::Attribute { name: name.to_owned(), value: value.to_string() });
+    }
+
+    /// Sends the fields that `fill` sets. They replace those of earlier calls.
+    pub(crate) fn report(&self, fill: impl FnOnce(&mut ReplicaReport)) {
+        let mut report = ReplicaReport::default();
+        fill(&mut report);
+        report.to_attributes().iter().for_each(|(name, value)| self.attribute(name, value));
     }
 
     /// Whether the agent has reported the attribute `degraded`.

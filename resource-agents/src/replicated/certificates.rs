@@ -36,8 +36,8 @@ impl CertificateFiles {
 
         if let Some((expiry, path)) = first.filter(|(expiry, _)| expiry.is_near()) {
             let issuer = if expiry.is_of_issuer { "the CA of " } else { "" };
-            let value = format!("{} {issuer}the certificate {}", expiry.at, path.display());
-            channel.attribute("certificate_expires", value);
+            let name = format!("{issuer}the certificate {}", path.display());
+            channel.report(|it| it.certificate_expires = Some((expiry.at, name)));
         }
     }
 }

@@ -1,13 +1,12 @@
 //! What the built-in agents of replicated databases share.
 //!
-//! `position` and `certificates` serve all of them. The other files carry out the actions of a
+//! `certificates` serves all of them. The other files carry out the actions of a
 //! managed service for a [`Database`], which ranks its copies by score: MariaDB and Redis.
 
 pub(crate) mod actions;
 pub(crate) mod certificates;
 pub(crate) mod fields;
 pub(crate) mod markers;
-pub(crate) mod position;
 mod status;
 
 use std::io;
@@ -20,7 +19,7 @@ use crate::contract::silence::Silent;
 use crate::contract::{Failure, Outcome};
 use crate::shared::syscall::{self, Credentials};
 use crate::supervised::untrusted_paths;
-use position::Position;
+use crm_metadata::replica::Position;
 
 /// The identifier that clusters have recorded for every service that ranks by score.
 pub(crate) const SYSTEM: &str = "ocf-service";

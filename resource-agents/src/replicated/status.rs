@@ -2,21 +2,20 @@
 
 use super::actions::{PRIMARY, STANDBY};
 use super::markers::{ROLE, START_FAILURE, UNANSWERED, UNCONNECTED, UNPROMOTED};
-use super::position::Position;
 use super::{Database, Files, QueryError, Replication, SYSTEM, State};
 use crate::contract::deadline::PROBE_TIMEOUT;
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::supervised::output;
+use crm_metadata::replica::{Checked, Data, Position, ReplicaReport};
 
 pub(super) fn status(call: &Call, database: &impl Database) -> Outcome {
     let channel = &call.channel;
-    channel.attribute("system", SYSTEM);
-    channel.attribute("score", 1);
+    channel.report(|it| (it.system, it.score) = (Some(SYSTEM.to_owned()), Some(1)));
     // This makes `crm service init` refuse. A service that is set up keeps running.
     if call.context.roles.primary.is_none()
         && let Err(failure) = database.validate()
     {
-        channel.attribute("unfit", failure);
+        channel.report(|it| it.unfit = Some(failure.to_string()));
     }
 
     let files = database.report_files();
@@ -37,43 +36,47 @@ pub(super) fn status(call: &Call, database: &impl Database) -> Outcome {
         _ => UNANSWERED.clear(call),
     }
     match (state, ROLE.get(call)) {
-        (Ok(state), _) => report_running(call, state),
+        (Ok(state), _) => channel.report(|it| report_running(call, state, it)),
         // Its clients may well be served, and a successor would meet the same limit.
-        (Err(QueryError::Refused(why)), Some(role)) => {
-            channel.attribute("data", &role);
-            report_fault(call, &why, role == STANDBY);
-        }
+        (Err(QueryError::Refused(why)), Some(role)) => channel.report(|it| {
+            it.data = Some(match role.as_str() {
+                PRIMARY => Data::Primary,
+                STANDBY => Data::Standby,
+                _ => Data::Unknown,
+            });
+            report_fault(why, it);
+        }),
         (Err(QueryError::Refused(why)), None) => return Err(QueryError::Silent(why).into()),
         (Err(error), _) => return Err(error.into()),
     }
-    channel.attribute("settings", "checked");
+    channel.report(|it| it.settings = Some(Checked));
     Ok(())
 }
 
 fn report_stopped(call: &Call, database: &impl Database, files: Files) {
     let is_named = call.context.is_primary();
     let data = match files {
-        Files::Missing => "empty",
-        Files::Incomplete => "rewinding",
+        Files::Missing => Data::Empty,
+        Files::Incomplete => Data::Rewinding,
         // After a failed promotion, this lets the role return to the previous primary.
-        Files::Usable if is_named && UNPROMOTED.exists(call) => STANDBY,
-        Files::Usable => PRIMARY,
+        Files::Usable if is_named && UNPROMOTED.exists(call) => Data::Standby,
+        Files::Usable => Data::Primary,
     };
-    call.channel.attribute("data", data);
-
-    if let Some(why) = START_FAILURE.get(call) {
-        call.channel.attribute("unfit", "its server does not start");
-        call.channel.attribute("degraded", format!("the server does not start: {why}"));
-    }
+    call.channel.report(|it| {
+        it.data = Some(data);
+        if let Some(why) = START_FAILURE.get(call) {
+            it.unfit = Some("its server does not start".to_owned());
+            it.degraded = Some(format!("the server does not start: {why}"));
+        }
+    });
     if is_named && ROLE.get(call).as_deref() == Some(PRIMARY) {
         database.report_final_position();
     }
 }
 
-fn report_running(call: &Call, state: State) {
-    let channel = &call.channel;
+fn report_running(call: &Call, state: State, report: &mut ReplicaReport) {
     let is_primary = matches!(state, State::Primary { .. });
-    channel.attribute("data", if is_primary { PRIMARY } else { STANDBY });
+    report.data = Some(if is_primary { Data::Primary } else { Data::Standby });
     // A primary that was made read-only by hand still has writes that its successor needs.
     if is_primary || !(call.context.is_primary() && ROLE.exists(call)) {
         let _ = ROLE.set(call, if is_primary { PRIMARY } else { STANDBY });
@@ -82,47 +85,42 @@ fn report_running(call: &Call, state: State) {
 
     match state {
         State::Primary { position, fault } => {
-            position.into_iter().for_each(|it| channel.attribute("position", it));
-            fault.into_iter().for_each(|why| report_fault(call, &why, false));
+            (report.position, report.degraded) = (position, fault)
         }
         State::Detached if call.context.other_primary().is_none() => {}
         State::Detached => {
-            channel.attribute("unfit", "it has not been attached to the primary yet");
-            channel.attribute("needs_restart", "yes");
+            report.unfit = Some("it has not been attached to the primary yet".to_owned());
+            report.needs_restart = true;
         }
         State::Faulty { fault, is_repairable } => {
-            report_fault(call, &fault, true);
-            if is_repairable {
-                channel.attribute("needs_restart", "yes");
-            }
+            report_fault(fault, report);
+            report.needs_restart = is_repairable;
         }
-        State::Replica(replication) => report_replica(call, &replication),
+        State::Replica(replication) => report_replica(call, &replication, report),
     }
 }
 
-fn report_replica(call: &Call, replication: &Replication) {
+fn report_replica(call: &Call, replication: &Replication, report: &mut ReplicaReport) {
     let Replication { streams, position, history, is_caught_up, is_excluded } = *replication;
-    let channel = &call.channel;
-    channel.attribute("streams", if streams { "yes" } else { "no" });
-    channel.attribute("position", position);
-    history.into_iter().for_each(|it| channel.attribute("fork", Position(it)));
+    report.streams = Some(streams);
+    (report.position, report.fork) = (Some(position), history.map(Position));
     // Of several replicas, the one that has received most is promoted.
-    channel.attribute("score", if is_excluded { 0 } else { position.0.max(1) });
+    report.score = Some(if is_excluded { 0 } else { position.0.max(1) });
 
     if streams {
         UNCONNECTED.clear(call);
     }
     if UNCONNECTED.exists(call) {
         // Its data may have been replaced while it was stopped.
-        channel.attribute("unfit", "it has not reached the primary since its start");
+        report.unfit = Some("it has not reached the primary since its start".to_owned());
     } else if !is_caught_up {
-        channel.attribute("unfit", "it has not caught up with the primary since it was attached");
+        report.unfit = Some("it has not caught up with the primary since it was attached".into());
     }
 }
 
-fn report_fault(call: &Call, why: &str, is_replica: bool) {
-    call.channel.attribute("degraded", why);
-    if is_replica {
-        call.channel.attribute("unfit", "its server has a fault, which `crm status` shows");
+fn report_fault(why: String, report: &mut ReplicaReport) {
+    report.degraded = Some(why);
+    if report.data == Some(Data::Standby) {
+        report.unfit = Some("its server has a fault, which `crm status` shows".to_owned());
     }
 }

@@ -162,6 +162,14 @@ report! {
 }
 
 impl ReplicaReport {
+    /// For a primary with a score that was shut down in order. An empty log has no last record.
+    pub fn set_clean_end(&mut self, end: LogEnd) {
+        match end.position().0.checked_sub(1) {
+            Some(last) => self.stopped_at = Some(Position(last)),
+            None => self.end = Some(end),
+        }
+    }
+
     fn value_attributes(&self) -> impl Iterator<Item = (String, String)> {
         let longest = self.values.iter().map(|value| value.text().len()).max().unwrap_or(0);
         let chunks = self.values.chunks((ATTRIBUTE_BYTES / (longest + 1)).max(1)).enumerate();

@@ -89,6 +89,19 @@ fn many_values_are_split_into_attributes_that_the_daemon_does_not_cut() {
 }
 
 #[test]
+fn a_successor_has_to_pass_the_last_byte_of_a_log_that_was_closed() {
+    for (end, expected) in [
+        (LogEnd::At(Position(0x10)), ("stopped_at", "0/F")),
+        (LogEnd::At(Position(0)), ("end", "0/0")),
+        (LogEnd::Unknown, ("stopped_at", "FFFFFFFF/FFFFFFFE")),
+    ] {
+        let mut report = ReplicaReport::default();
+        report.set_clean_end(end);
+        assert_eq!(report.to_attributes(), attributes(&[expected]));
+    }
+}
+
+#[test]
 fn a_position_reads_back_and_is_compared_as_a_number() {
     for text in ["0/0", "0/3000000", "16/B374D848", "FFFFFFFF/FFFFFFFF"] {
         assert_eq!(Position::parse(text).expect(text).to_string(), text);

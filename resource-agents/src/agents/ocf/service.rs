@@ -9,6 +9,7 @@ use crate::metadata::{ActionSpec, DEMOTE, Kind, MetaData, PROMOTE, Parameter};
 use crate::ocf::tools;
 use crate::replicated::SYSTEM;
 use crate::shared::state_files;
+use crm_metadata::replica::{Checked, Data};
 
 pub const NAME: &str = "ocf-service";
 /// Under Pacemaker, the agent on the primary writes the cluster property `ID_REPL_INFO`, and the
@@ -89,32 +90,33 @@ impl<'a> Server<'a> {
     fn status(&self) -> Outcome {
         let (role, channel) = (self.role(), &self.call.channel);
         let is_standby = self.call.context.other_primary().is_some();
-        channel.attribute("system", SYSTEM);
-        channel.attribute("score", self.instance.score());
+        let score = self.instance.score();
+        channel.report(|it| (it.system, it.score) = (Some(SYSTEM.to_owned()), Some(score)));
 
         match role? {
             Role::Stopped => {
                 // After a failed promotion, `standby` lets the role return to the previous primary.
                 let has_failed = self.unpromoted.exists() && !is_standby;
-                channel.attribute("data", if has_failed { "standby" } else { "primary" });
+                let data = if has_failed { Data::Standby } else { Data::Primary };
+                channel.report(|it| it.data = Some(data));
                 return Err(Failure::not_running(format!("{} is stopped", self.instance.agent)));
             }
             Role::Promoted => {
-                channel.attribute("data", "primary");
+                channel.report(|it| it.data = Some(Data::Primary));
                 self.publish();
             }
-            Role::Replica => {
-                channel.attribute("data", "standby");
+            Role::Replica => channel.report(|it| {
+                it.data = Some(Data::Standby);
                 if self.is_attached() {
                     // The agents offer no way to check the replication.
-                    channel.attribute("streams", "yes");
+                    it.streams = Some(true);
                 } else if is_standby {
-                    channel.attribute("unfit", "it has not been attached to the primary yet");
-                    channel.attribute("needs_restart", "yes");
+                    it.unfit = Some("it has not been attached to the primary yet".to_owned());
+                    it.needs_restart = true;
                 }
-            }
+            }),
         }
-        channel.attribute("settings", "checked");
+        channel.report(|it| it.settings = Some(Checked));
         Ok(())
     }
 
@@ -149,9 +151,8 @@ impl<'a> Server<'a> {
 
     /// Passes the `ID_REPL_INFO` of a primary to the cluster.
     fn publish(&self) {
-        if let Some(info) = self.instance.attribute(&self.instance.own_attribute(REPL_INFO)) {
-            self.call.channel.attribute("published", info);
-        }
+        let info = self.instance.attribute(&self.instance.own_attribute(REPL_INFO));
+        self.call.channel.report(|it| it.published = info);
     }
 
     fn promote(&self) -> Outcome {

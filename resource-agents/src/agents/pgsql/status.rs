@@ -6,7 +6,7 @@ use super::health::{
     cancelled_waits, client_addresses, commit_waits, failed_login, read_only, slot_space,
 };
 use super::queries::client::{Answer, Connection};
-use super::queries::server_state::{Position, QUERY, ServerState, WRITE};
+use super::queries::server_state::{QUERY, ServerState, WRITE};
 use super::queries::session::Session;
 use super::replication::{
     logical_slots, login_fault, other_slots, replica_report, restore_command, standby_limits, sync,
@@ -21,6 +21,7 @@ use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::supervised::output;
 use crate::supervised::ready_marker::{mark_ready, was_ready};
 use crate::supervised::record::Record;
+use crm_metadata::replica::Position;
 
 pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
     let served = instance.served();
@@ -61,7 +62,7 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
     };
     if is_managed(call) {
         if let Ok(count) = cancelled_waits::count(call, instance, pid) {
-            call.channel.attribute("cancelled", count);
+            call.channel.report(|it| it.cancelled = Some(count));
         }
         server_log::rotate_if_long(instance);
     }
@@ -107,7 +108,7 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
         }
     }
     if !warnings.is_empty() {
-        call.channel.attribute("degraded", warnings.join("; "));
+        call.channel.report(|it| it.degraded = Some(warnings.join("; ")));
     }
     if is_managed(call) {
         replica_report::report(call, instance)?;
@@ -126,7 +127,7 @@ fn report_stopped_copy(call: &Call, instance: &Instance) -> Outcome {
     if call.context.roles.primary.is_none()
         && let Err(failure) = init_checks::can_be_standby(call, instance)
     {
-        call.channel.attribute("unfit", failure.reason);
+        call.channel.report(|it| it.unfit = Some(failure.reason));
     }
     Ok(())
 }
@@ -146,7 +147,7 @@ fn tend_standby(session: &Session<'_>, facts: &ServerState) {
     let mut risks = other_slots::tend_standby(session, facts.primary.is_some());
     risks.extend(programs::check_for_service(session.instance).err().map(|failure| failure.reason));
     if !risks.is_empty() {
-        session.call.channel.attribute("warning", risks.join("; "));
+        session.call.channel.report(|it| it.warning = Some(risks.join("; ")));
     }
 }
 
@@ -161,14 +162,14 @@ fn check_standby(
     if is_managed(call) {
         replica_report::report_standby(call, instance, pid, facts);
         if facts.primary.is_none() && is_connecting(pid) {
-            call.channel.attribute("connecting", "yes");
+            call.channel.report(|it| it.connecting = true);
         }
         restore_command::refresh(instance);
         // `crm service init` is about to take this server over.
         if call.context.roles.primary.is_none()
             && let Err(failure) = takeover::from_server(&session(call, instance, pid))
         {
-            call.channel.attribute("unfit", failure.reason);
+            call.channel.report(|it| it.unfit = Some(failure.reason));
         }
     }
     if facts.primary.is_some() && call.context.roles.primary.is_some() {
@@ -177,11 +178,11 @@ fn check_standby(
     warnings.extend(login_fault::of_standby(instance, facts.primary.is_some()));
     if facts.paused {
         if managed_settings::is_cured_by_restart(&session(call, instance, pid)) {
-            call.channel.attribute("needs_restart", "yes");
+            call.channel.report(|it| it.needs_restart = true);
         }
         warnings.push(PAUSED.to_owned());
         if let Ok(Some(why)) = standby_limits::too_low_on_standby(&session(call, instance, pid)) {
-            call.channel.attribute("unfit", why);
+            call.channel.report(|it| it.unfit = Some(why));
         }
     }
     healthy(call, pid)
@@ -268,7 +269,8 @@ fn refused(
     if failed_login::is_server_broken(instance, text, call.context.probe_deadline()) {
         return failed(call, pid, &format!("it cannot begin a session: {text}"));
     }
-    call.channel.attribute("query", format!("refused: {text}; see `login` and `passfile`"));
+    call.channel
+        .report(|it| it.query = Some(format!("refused: {text}; see `login` and `passfile`")));
     let why = format!("crm cannot log in to the server; see `login` and `passfile`: {text}");
     call.channel.attribute(crate::metadata::MOVE_FAULT, why);
     warnings.push(format!(

@@ -36,7 +36,7 @@ pub(super) fn publish(call: &Call, info: &Fields) {
     let earlier = replication::parse_history(info.text("master_replid2")).unwrap_or(0);
     let received = info.number("second_repl_offset").unwrap_or(0).saturating_sub(1);
     let id = replication::history(info).unwrap_or(0);
-    call.channel.attribute("published", format!("{id} {earlier} {received}"));
+    call.channel.report(|it| it.published = Some(format!("{id} {earlier} {received}")));
 }
 
 fn following(call: &Call) -> Option<String> {

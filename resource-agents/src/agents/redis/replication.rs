@@ -7,8 +7,8 @@ use super::server::{DEFAULT_PORT, Server};
 use super::{Route, append_log, data_directory, data_position, old_files};
 use crate::contract::{Failure, Outcome};
 use crate::replicated::fields::Fields;
-use crate::replicated::position::Position;
 use crate::replicated::{QueryError, Replication, SILENCE, State};
+use crm_metadata::replica::Position;
 
 /// The default of `repl-ping-replica-period`, in seconds.
 const PING_PERIOD: u64 = 10;

@@ -160,13 +160,15 @@ impl Database for Server<'_> {
 
     fn report_files(&self) -> Files {
         let channel = &self.call.channel;
-        channel.attribute("renewed", old_files::renewed(self).as_deref().unwrap_or("never"));
+        channel.report(|it| {
+            it.renewed = old_files::renewed(self).or_else(|| Some("never".to_owned()))
+        });
         // `crm service init` asks before it replaces data.
         if self.call.context.roles.primary.is_none()
             && matches!(self.process(), Ok(None))
             && let Ok(has_data) = self.with_files(|files| Ok(files.has_data()))
         {
-            channel.attribute("data_position", u64::from(has_data));
+            channel.report(|it| it.data_position = Some(has_data.into()));
         }
         Files::Usable
     }
@@ -178,18 +180,18 @@ impl Database for Server<'_> {
         let misplaced =
             data_directory::fault(self).filter(|_| !append_log::is_cache(&mut client, &info));
         if context.roles.primary.is_none() {
-            misplaced.into_iter().for_each(|why| channel.attribute("unfit", why));
+            channel.report(|it| it.unfit = misplaced);
             let has_data = data_position::has_data(&mut client, &info);
-            channel.attribute("data_position", u64::from(has_data));
+            channel.report(|it| it.data_position = Some(has_data.into()));
             return replication::check(self, &mut client, &info);
         }
 
         let unlogged = append_log::keep_on(self, &mut client, &info)?;
-        misplaced.or(unlogged).into_iter().for_each(|why| channel.attribute("warning", why));
+        channel.report(|it| it.warning = misplaced.or(unlogged));
         // A primary must still be compared with the data that this replica had.
         if context.is_primary() || !old_files::is_discarded(self) {
             let position = data_position::current(self, &mut client, &info)?;
-            position.into_iter().for_each(|it| channel.attribute("data_position", it));
+            channel.report(|it| it.data_position = position);
         }
         replication::check(self, &mut client, &info)
     }

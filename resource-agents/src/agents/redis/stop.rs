@@ -10,11 +10,11 @@ use crate::contract::{Call, Outcome};
 use crate::replicated::actions::PRIMARY;
 use crate::replicated::fields::Fields;
 use crate::replicated::markers::{Marker, ROLE};
-use crate::replicated::position::Position;
 use crate::replicated::{CATCH_UP, Database, QueryError};
 use crate::shared::child::ExitWatch;
 use crate::supervised::record::Record;
 use crate::supervised::server_identity::stop_all;
+use crm_metadata::replica::{LogEnd, Position};
 
 /// Holds the end of the stopped primary's log, and the number that identifies that log.
 pub(super) const FINAL_POSITION: Marker = Marker("final-position");
@@ -149,12 +149,11 @@ fn acknowledged(info: &Fields) -> impl Iterator<Item = u64> {
 pub(super) fn report_final_position(call: &Call) {
     let Some(stored) = FINAL_POSITION.get(call) else { return };
     let numbers = Vec::from_iter(stored.split(' ').flat_map(str::parse::<u64>));
-    let [end, history] = numbers[..] else {
-        return call.channel.attribute("end", Position(u64::MAX));
-    };
-    call.channel.attribute("fork", Position(history));
-    match end.checked_sub(1) {
-        Some(last) => call.channel.attribute("stopped_at", Position(last)),
-        None => call.channel.attribute("end", Position(0)),
-    }
+    call.channel.report(|it| match numbers[..] {
+        [end, history] => {
+            it.fork = Some(Position(history));
+            it.set_clean_end(LogEnd::At(Position(end)));
+        }
+        _ => it.end = Some(LogEnd::Unknown),
+    });
 }

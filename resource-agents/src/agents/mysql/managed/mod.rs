@@ -134,10 +134,12 @@ impl Database for Server<'_> {
         let Ok(side) = self.side() else { return Files::Usable };
         // No stop follows a start that was cancelled.
         new_copy::remove_interrupted(&side);
-        self.call.channel.attribute("renewed", side.renewed().as_deref().unwrap_or("never"));
-        self.call.channel.attribute("lost", lost_writes::count(&side));
+        self.call.channel.report(|it| {
+            it.renewed = Some(side.renewed().unwrap_or_else(|| "never".to_owned()));
+            it.lost = Some(lost_writes::count(&side));
+        });
         if restored_data::is_present(self, &side) && matches!(self.process(), Ok(None)) {
-            self.call.channel.attribute("data_position", restored_data::POSITION);
+            self.call.channel.report(|it| it.data_position = Some(restored_data::POSITION));
         }
         match datadir::holds_a_database(&self.instance.datadir) {
             _ if new_copy::is_half_placed(&side) => Files::Incomplete,

@@ -58,7 +58,7 @@ pub(super) fn promote(server: &Server<'_>) -> Outcome {
     ROLE.set(call, actions::PRIMARY)?;
     semi_sync::note_wait(call)?;
     DETACHED.clear(call);
-    published(server).into_iter().for_each(|text| call.channel.attribute("published", text.0));
+    call.channel.report(|it| it.published = published(server).map(|text| text.0));
     Ok(())
 }
 

@@ -47,7 +47,7 @@ pub(super) fn sync(server: &Server<'_>) -> Outcome {
     };
     let barrier =
         barrier.ok_or_else(|| Failure::generic("it writes no binary log; set `log_bin`"))?;
-    call.channel.attribute("position", barrier);
+    call.channel.report(|it| it.position = Some(barrier));
     Ok(())
 }
 
@@ -104,7 +104,7 @@ pub(super) fn report(call: &Call, state: &ServerState) -> bool {
     let has_other_replica = state.0.number("Rpl_semi_sync_master_clients") > Some(1);
     if has_other_replica {
         let warning = "several replicas acknowledge commits, so turn `rpl_semi_sync_slave_enabled` off on those outside the cluster";
-        call.channel.attribute("wrong_replica", warning);
+        call.channel.report(|it| it.wrong_replica = Some(warning.to_owned()));
     }
 
     // `KILL QUERY` ends the wait of a group of commits, and their clients are told of success.
@@ -114,6 +114,7 @@ pub(super) fn report(call: &Call, state: &ServerState) -> bool {
         && state.0.text(UNACKNOWLEDGED_FIELD) == expected;
     let mut others =
         call.context.roles.links().map(|(node, _)| node).filter(|it| *it != call.context.node);
-    call.channel.attribute("awaits", others.next().filter(|_| is_reliable).unwrap_or("?"));
+    let awaited = others.next().filter(|_| is_reliable).unwrap_or("?");
+    call.channel.report(|it| it.awaits = Some(vec![awaited.to_owned()]));
     is_reliable
 }

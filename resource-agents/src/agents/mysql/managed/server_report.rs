@@ -11,6 +11,7 @@ use super::side_directory::SideDirectory;
 use crate::contract::deadline::Deadline;
 use crate::replicated::markers::Marker;
 use crate::replicated::{Database, unix_time};
+use crm_metadata::replica::words;
 
 /// The session's offsets in winter and in summer. A zone's name depends on the season.
 pub(super) const UTC_OFFSETS: &str = "CONCAT(\
@@ -26,8 +27,6 @@ const NOT_COMPARED: &str = "^(server_id|server_uid|hostname|port|socket|bind_add
 /// When the options were read, and their values.
 const VALUES: Marker = Marker("values");
 const REUSE_FOR: Duration = Duration::from_secs(10);
-/// The daemon cuts longer attributes.
-const ATTRIBUTE_BYTES: usize = 1900;
 /// The version that last set up the system tables, under its names since and before MariaDB 11.
 const UPGRADE_FILES: [&str; 2] = ["mariadb_upgrade_info", "mysql_upgrade_info"];
 
@@ -69,11 +68,7 @@ pub(super) fn read_options(server: &Server<'_>, state: &ServerState, deadline: D
 /// Also for a server that does not answer, or all its options would seem to differ.
 pub(super) fn report_options(server: &Server<'_>) {
     let known = VALUES.get(server.call).unwrap_or_default();
-    let values = Vec::from_iter(known.lines().skip(1).flat_map(str::split_whitespace));
-    let longest = values.iter().map(|it| it.len()).max().unwrap_or(0);
-    for (number, values) in values.chunks((ATTRIBUTE_BYTES / (longest + 1)).max(1)).enumerate() {
-        server.call.channel.attribute(&format!("values_{number}"), values.join(" "));
-    }
+    server.call.channel.report(|it| it.values = known.lines().skip(1).flat_map(words).collect());
 }
 
 pub(super) fn report_upgrade(server: &Server<'_>, side: &SideDirectory, state: &ServerState) {
@@ -81,13 +76,13 @@ pub(super) fn report_upgrade(server: &Server<'_>, side: &SideDirectory, state: &
     let pid = server.process().ok().flatten().unwrap_or_default();
     let program = std::fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
     if program.to_string_lossy().ends_with(" (deleted)") {
-        let advice = format!("run `crm service restart {service}`");
-        return channel.attribute("warning", format!("its package was replaced, so {advice}"));
+        let why = format!("its package was replaced, so run `crm service restart {service}`");
+        return channel.report(|it| it.warning = Some(why));
     }
 
     if needs_upgrade(side, state) {
-        let advice = "run `mariadb-upgrade` there";
-        channel.attribute("warning", format!("its tables are of an older MariaDB, so {advice}"));
+        let why = "its tables are of an older MariaDB, so run `mariadb-upgrade` there";
+        channel.report(|it| it.warning = Some(why.to_owned()));
     }
 }
 

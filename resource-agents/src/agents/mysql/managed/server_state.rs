@@ -9,7 +9,7 @@ use super::write_guard::EXEMPT_ACCOUNTS;
 use crate::contract::deadline::Deadline;
 use crate::replicated::QueryError;
 use crate::replicated::fields::Fields;
-use crate::replicated::position::Position;
+use crm_metadata::replica::Position;
 
 /// None of these waits for a commit that waits for the replica, as `SHOW MASTER STATUS` can.
 const QUERY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'server_id', \

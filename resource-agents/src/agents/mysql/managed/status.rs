@@ -56,13 +56,13 @@ fn check_server(server: &Server<'_>, deadline: Deadline) -> Result<State, QueryE
     let history = History::read(&state, &side);
     let promotion = promotion.filter(|_| call.context.other_primary().is_some());
     if restored_data::is_present(server, &side) {
-        call.channel.attribute("data_position", restored_data::POSITION);
+        call.channel.report(|it| it.data_position = Some(restored_data::POSITION));
     } else if call.context.roles.primary.is_some() && state.is_mariadb() {
         // The replicas of a primary may have received what it logged before its promotion.
         let own = if call.context.is_primary() { history.own.clone() } else { Gtids::default() };
         let position =
             history.data_position(&state.received_gtids().merged(&own), promotion.as_ref());
-        call.channel.attribute("data_position", position);
+        call.channel.report(|it| it.data_position = Some(position));
     }
     Ok(match (call.context.other_primary(), promotion) {
         (Some(_), _) if !state.is_mariadb() => unrepairable(NOT_MARIADB.to_owned()),
@@ -82,7 +82,7 @@ fn maintain(server: &Server<'_>, side: &SideDirectory, state: &ServerState, dead
     if call.context.roles.primary.is_none() {
         // This makes `crm service init` refuse.
         let fault = is_ours.then(|| launch::running_fault(server, state, deadline)).flatten();
-        return fault.into_iter().for_each(|why| call.channel.attribute("unfit", why));
+        return call.channel.report(|it| it.unfit = fault);
     }
 
     if is_ours {
@@ -132,14 +132,12 @@ fn check_primary(
         let history = History::read(&state, side);
         // On a full disk, the next check tries again.
         let _ = promotion.as_ref().map(|it| side.note_followed(it, history.checked.as_ref()));
-        channel.attribute("data_position", history.all().count());
+        channel.report(|it| it.data_position = Some(history.all().count()));
         crash_recovery::prepare(side, &state, semi_sync::report(call, &state));
         events::list(server, state.0.is_on("event_scheduler"), deadline);
         switchover::remember_replicas(call);
     }
-    if let Some(text) = super::promote::published(server) {
-        channel.attribute("published", text.0);
-    }
+    channel.report(|it| it.published = super::promote::published(server).map(|text| text.0));
 
     let fault = match state.written() {
         _ if !state.is_mariadb() => Some(NOT_MARIADB.to_owned()),
@@ -181,7 +179,7 @@ fn check_log(
         let _ = mark.store(side);
     }
     if let Some(text) = promotion.and_then(|it| mark.republished(it)) {
-        server.call.channel.attribute("republished", text.0);
+        server.call.channel.report(|it| it.republished = Some(text.0));
     }
 }
 
@@ -262,7 +260,7 @@ fn check_replica(
     if let Some(primary) = call.context.other_primary().filter(|_| !server.has_ocf_name)
         && let Some(why) = backup::routine_check::fault(server, primary)
     {
-        call.channel.attribute("warning", why);
+        call.channel.report(|it| it.warning = Some(why));
     }
     State::Replica(Replication {
         streams: state.0.text("Slave_IO_Running") == "Yes" && !is_silent(server, state),
@@ -339,18 +337,18 @@ fn report_lag(server: &Server<'_>, state: &ServerState) {
     let call = server.call;
     if !state.has_backlog() {
         LAST_APPLIED.clear(call);
-        return call.channel.attribute("lag_bytes", 0);
+        return call.channel.report(|it| it.lag_bytes = Some(0));
     }
 
     // The server reports no delay while its SQL thread is paused.
     let stalled = LAST_APPLIED.unchanged_for(call, &state.applied_gtids().to_string());
     let seconds = stalled.as_secs().max(state.0.number("Seconds_Behind_Master").unwrap_or(0));
-    call.channel.attribute("lag_seconds", seconds);
     let (received, applied) =
         (state.received().unwrap_or_default().0, state.applied().unwrap_or_default().0);
     // The size of an earlier file is unknown.
     let file_start = received & !u64::from(u32::MAX);
-    call.channel.attribute("lag_bytes", received.saturating_sub(applied.max(file_start)));
+    let bytes = received.saturating_sub(applied.max(file_start));
+    call.channel.report(|it| (it.lag_bytes, it.lag_seconds) = (Some(bytes), Some(seconds)));
 }
 
 /// Whether neither log nor heartbeats arrive. The server notices that much later.

@@ -1,5 +1,6 @@
 //! Stops the server, and tells from its binary log what the successor of a primary must have.
 
+use std::path::Path;
 use std::time::Duration;
 
 use super::binlog::log_reset::LogMark;
@@ -12,8 +13,8 @@ use crate::contract::Outcome;
 use crate::contract::deadline::Pause;
 use crate::replicated::actions::{self, PRIMARY};
 use crate::replicated::markers::ROLE;
-use crate::replicated::position::Position;
 use crate::replicated::{CATCH_UP, Database, QueryError};
+use crm_metadata::replica::LogEnd;
 
 /// The size of the event that ends a binary log at a shutdown. Replicas do not receive it.
 const STOP_EVENT_BYTES: u64 = 23;
@@ -81,22 +82,22 @@ pub(super) fn report_final_position(server: &Server<'_>) {
     let mark = LogMark::current(&side, &log, LogMark::stored(&side));
     let published = call.context.roles.published.clone().map(Promotion);
     if let Some(text) = mark.zip(published).and_then(|(mark, it)| mark.republished(&it)) {
-        channel.attribute("republished", text.0);
-        return channel.attribute("end", Position(u64::MAX));
+        return channel
+            .report(|it| (it.republished, it.end) = (Some(text.0), Some(LogEnd::Unknown)));
     }
 
     let newest = side.work("read the binary log", || {
         let file = log.newest(&side.datadir)?;
         Ok((FileHeader::read(&file)?.is_closed, file.metadata()?.len(), file))
     });
-    let (name, end) = match &newest {
-        Ok((true, size, file)) => (
-            "stopped_at",
-            position(&file.to_string_lossy(), size.saturating_sub(STOP_EVENT_BYTES + 1)),
-        ),
-        Ok((false, size, file)) => ("end", position(&file.to_string_lossy(), *size)),
-        Err(_) => ("end", None),
+    let end = |file: &Path, size| {
+        position(&file.to_string_lossy(), size).map_or(LogEnd::Unknown, LogEnd::At)
     };
-    // No replica can show that it has reached an end that is unknown.
-    channel.attribute(name, end.unwrap_or(Position(u64::MAX - 1)));
+    channel.report(|it| match newest {
+        Ok((true, size, file)) => {
+            it.set_clean_end(end(&file, size.saturating_sub(STOP_EVENT_BYTES)))
+        }
+        Ok((false, size, file)) => it.end = Some(end(&file, size)),
+        Err(_) => it.end = Some(LogEnd::Unknown),
+    });
 }

@@ -9,11 +9,12 @@ use super::{Backlog, DONE, MAX_SEGMENTS, READY, set_status, wal_file, with_statu
 use crate::agents::pgsql::Instance;
 use crate::agents::pgsql::data::segments::Segments;
 use crate::agents::pgsql::data::side_directory::SideDirectory;
-use crate::agents::pgsql::queries::server_state::{Position, ServerState};
+use crate::agents::pgsql::queries::server_state::ServerState;
 use crate::agents::pgsql::replication::replica_report;
 use crate::agents::pgsql::replication::upstream::Upstream;
 use crate::agents::pgsql::server::settings;
 use crate::contract::{Call, Failure, Outcome};
+use crm_metadata::replica::Position;
 
 /// The segments that the primary had not archived at the last query.
 pub(super) struct Unarchived {

@@ -2,11 +2,11 @@
 
 use super::segments::Segments;
 use crate::agents::pgsql::Instance;
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::server::programs;
 use crate::contract::Failure;
 use crate::contract::deadline::Deadline;
 use crate::shared::child;
+use crm_metadata::replica::Position;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ControlFile {

@@ -1,6 +1,6 @@
 //! The names of the files in `pg_wal`.
 
-use crate::agents::pgsql::queries::server_state::Position;
+use crm_metadata::replica::Position;
 
 /// The size of a database's WAL segments, in bytes. It is never zero.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,10 +9,10 @@ use std::os::unix::fs::FileExt;
 
 use super::control_file::ControlFile;
 use crate::agents::pgsql::Instance;
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::server::{programs, settings};
 use crate::contract::deadline::Deadline;
 use crate::shared::child;
+use crm_metadata::replica::Position;
 
 pub(crate) const PAGE: u64 = 8192;
 /// The size of a page header, and that of the first one in a segment.

@@ -10,10 +10,10 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::server::process_titles;
 use crate::contract::Call;
 use crate::shared::state_files;
+use crm_metadata::replica::Position;
 
 /// A standby may take this long for a confirmation.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -150,7 +150,7 @@ fn report_wait(call: &Call, write: &TestWrite, reason: &str) {
     let waited = write.time.elapsed().unwrap_or_default();
     if waited >= PATIENCE {
         call.channel.attribute("frozen", reason);
-        call.channel.attribute("frozen_ms", waited.as_millis());
+        call.channel.report(|it| it.frozen_ms = waited.as_millis().try_into().ok());
     }
     call.channel.attribute("recheck_ms", 500);
 }

@@ -8,11 +8,11 @@ use crate::agents::pgsql::data::control_file::ControlFile;
 use crate::agents::pgsql::data::disk_space::{self, Demand, WAL_RESERVE};
 use crate::agents::pgsql::data::side_directory::SideDirectory;
 use crate::agents::pgsql::data::{files, linked_data, wal_end};
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::rejoin::copy_options::{CopyOptions, KeepLost};
 use crate::agents::pgsql::server::settings;
 use crate::agents::pgsql::{Instance, lost_transactions};
 use crate::contract::{Call, Failure, Outcome};
+use crm_metadata::replica::Position;
 
 /// The ending of the directory that holds only the WAL.
 pub(super) const WAL_ONLY: &str = "wal";
@@ -27,7 +27,7 @@ pub(crate) fn keep(
     recover: impl FnOnce(),
 ) -> Outcome {
     let commits = lost_transactions::list(instance, timeline, fork, call.context.deadline)?;
-    call.channel.attribute("lost", commits.len());
+    call.channel.report(|it| it.lost = Some(commits.len() as u64));
     if commits.is_empty() {
         return Ok(());
     }

@@ -12,11 +12,11 @@ use super::Instance;
 use super::data::control_file::ControlFile;
 use super::data::segments::Segments;
 use super::data::wal_end::{HEADER, LONG_HEADER, PAGE};
-use super::queries::server_state::Position;
 use super::server::{programs, settings};
 use crate::contract::Failure;
 use crate::contract::deadline::Deadline;
 use crate::shared::child;
+use crm_metadata::replica::Position;
 
 /// Returns one line per commit, with its transaction id, log position and time.
 ///

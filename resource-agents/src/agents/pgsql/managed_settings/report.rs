@@ -20,14 +20,13 @@ use crate::agents::pgsql::server::config_files::Config;
 use crate::agents::pgsql::server::launch::Launch;
 use crate::contract::{Call, Failure};
 use crate::shared::state_files;
+use crm_metadata::replica::{Checked, words};
 
 /// A report is reused for this long while the service and the files stay the same, which saves a `psql` in most checks.
 const REUSE_FOR: Duration = Duration::from_secs(30);
 /// A reload by hand is expected for this long after a file has changed.
 const RELOAD_EXPECTED_FOR: Duration = Duration::from_secs(6);
 const CACHE: &str = "settings";
-/// The daemon cuts longer attributes.
-const ATTRIBUTE_BYTES: usize = 1900;
 
 /// These rightly differ between the nodes, as do the settings that the cluster controls.
 const OF_ONE_NODE: [&str; 13] = [
@@ -100,27 +99,14 @@ pub(crate) fn apply_and_report(call: &Call, instance: &Instance, pid: i32) -> Re
 
     let held =
         if report.lowered.is_empty() { Vec::new() } else { limits::held(instance, deadline) };
-    let held: Vec<String> = held.iter().map(|(name, _)| (*name).to_owned()).collect();
-    call.channel.attribute("settings", "checked");
-    for (name, words) in [
-        ("pending_restart", &report.pending),
-        ("lowered", &report.lowered),
-        ("held", &held),
-        ("overridden", &report.overridden),
-    ] {
-        if !words.is_empty() {
-            call.channel.attribute(name, words.join(" "));
-        }
-    }
-    if !report.faults.is_empty() {
-        call.channel.attribute("settings_fault", report.faults.join("; "));
-    }
-    let longest = report.values.iter().map(String::len).max().unwrap_or(0);
-    for (number, values) in
-        report.values.chunks((ATTRIBUTE_BYTES / (longest + 1)).max(1)).enumerate()
-    {
-        call.channel.attribute(&format!("values_{number}"), values.join(" "));
-    }
+    call.channel.report(|it| {
+        it.settings = Some(Checked);
+        (it.pending_restart, it.lowered) = (report.pending, report.lowered);
+        it.held = held.iter().map(|(name, _)| (*name).to_owned()).collect();
+        it.overridden = words(&report.overridden.join(" "));
+        it.settings_fault = (!report.faults.is_empty()).then(|| report.faults.join("; "));
+        it.values = words(&report.values.join(" "));
+    });
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! Queries a running server for its role, its timeline and its positions in the write-ahead log.
 
-pub(crate) use crate::replicated::position::Position;
+use crm_metadata::replica::{Position, Role};
 
 use crate::agents::pgsql::data::segments::Segments;
 use crate::contract::fd3_writer::Channel;
@@ -78,21 +78,18 @@ impl ServerState {
     }
 
     pub(crate) fn report(&self, channel: &Channel) {
-        channel.attribute("role", if self.standby { "standby" } else { "primary" });
-        channel.attribute("timeline", self.timeline);
-        channel.attribute("position", self.position);
-        if !self.standby {
-            return;
-        }
-        if let Some(replayed) = self.replayed {
+        channel.report(|it| {
+            it.role = Some(if self.standby { Role::Standby } else { Role::Primary });
+            (it.timeline, it.position) = (Some(self.timeline), Some(self.position));
+            if self.standby {
+                (it.streams, it.lag_bytes) = (Some(self.primary.is_some()), self.lag());
+                // With nothing left to replay the last commit may be old.
+                it.lag_seconds =
+                    self.lag().and_then(|lag| if lag == 0 { Some(0) } else { self.age });
+            }
+        });
+        if let Some(replayed) = self.replayed.filter(|_| self.standby) {
             channel.attribute("replayed", replayed);
-        }
-        channel.attribute("streams", if self.primary.is_some() { "yes" } else { "no" });
-        if let Some(lag) = self.lag() {
-            channel.attribute("lag_bytes", lag);
-            // With nothing left to replay the last commit may be old.
-            let age = if lag == 0 { Some(0) } else { self.age };
-            age.iter().for_each(|age| channel.attribute("lag_seconds", age));
         }
     }
 }
@@ -100,17 +97,6 @@ impl ServerState {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_position_reads_back_and_is_compared_as_a_number() {
-        for text in ["0/0", "0/3000000", "16/B374D848", "FFFFFFFF/FFFFFFFF"] {
-            assert_eq!(Position::parse(text).expect(text).to_string(), text);
-        }
-        assert!(Position::parse("1/0") > Position::parse("0/FFFFFFFF"));
-        for text in ["", "0", "0/", "/0", "0/x", "100000000/0", "-1/0"] {
-            assert_eq!(Position::parse(text), None, "{text}");
-        }
-    }
 
     #[test]
     fn the_lag_is_known_only_while_the_standby_streams() {

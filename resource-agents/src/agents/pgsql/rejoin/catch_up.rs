@@ -8,10 +8,10 @@ use std::fs;
 use crate::agents::pgsql::Instance;
 use crate::agents::pgsql::data::control_file::ControlFile;
 use crate::agents::pgsql::data::side_directory::{OUTDATED, SideDirectory};
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::replication::upstream::Upstream;
 use crate::agents::pgsql::server::{launch, settings};
 use crate::contract::{Call, Failure, Outcome};
+use crm_metadata::replica::Position;
 
 /// Holds the position from which the new slot keeps the WAL, and the position of the data at the last start.
 const MARKER: &str = "catching-up";

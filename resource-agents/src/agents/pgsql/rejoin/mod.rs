@@ -17,7 +17,6 @@ use super::data::control_file::ControlFile;
 use super::data::side_directory::{OUTDATED, SideDirectory};
 use super::data::{files, own_files};
 use super::lost_transactions::keep_lost;
-use super::queries::server_state::Position;
 use super::replication::other_slots::SlotFiles;
 use super::replication::upstream::Upstream;
 use super::replication::{peers, replica_report, restore_command};
@@ -26,6 +25,7 @@ use super::server::{programs, settings, takeover};
 use super::{Instance, archive, lost_transactions, start};
 use crate::contract::{Call, Failure, Outcome};
 use crate::shared::child;
+use crm_metadata::replica::Position;
 use new_copy::Old;
 use rejoin_method::{LocalCopy, RejoinMethod, Source};
 

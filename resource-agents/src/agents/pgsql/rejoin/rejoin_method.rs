@@ -1,6 +1,6 @@
 //! Chooses how an old copy of the data becomes a standby of the new primary. It does no I/O.
 
-use crate::agents::pgsql::queries::server_state::Position;
+use crm_metadata::replica::Position;
 
 /// The data on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -31,7 +31,6 @@ pub(crate) fn warning(slots: &str) -> Option<String> {
 
 /// A slot counts as abandoned after this long without a consumer. A daily batch job is one too.
 const ABANDONED_AFTER: Duration = Duration::from_hours(25);
-const ATTRIBUTE: &str = "logical_slots";
 /// The slots from which a consumer could go on.
 const USABLE: &str = "FROM pg_replication_slots s WHERE slot_type = 'logical' AND NOT temporary \
     AND wal_status IS DISTINCT FROM 'lost' AND to_jsonb(s)->>'invalidation_reason' IS NULL";
@@ -58,10 +57,7 @@ pub(crate) fn report_in_use(session: &Session<'_>) {
 }
 
 fn report<'a>(session: &Session<'_>, names: impl Iterator<Item = &'a str>) {
-    let names = Vec::from_iter(names).join(" ");
-    if !names.is_empty() {
-        session.call.channel.attribute(ATTRIBUTE, names);
-    }
+    session.call.channel.report(|it| it.logical_slots = names.map(str::to_owned).collect());
 }
 
 fn fields(lines: &str) -> impl Iterator<Item = [&str; 3]> {

@@ -8,27 +8,26 @@ use crate::agents::pgsql::Instance;
 use crate::agents::pgsql::data::control_file::ControlFile;
 use crate::agents::pgsql::data::side_directory::SideDirectory;
 use crate::agents::pgsql::data::wal_end;
-use crate::agents::pgsql::queries::server_state::{Position, ServerState};
+use crate::agents::pgsql::queries::server_state::ServerState;
 use crate::agents::pgsql::rejoin::rejoin_method;
 use crate::agents::pgsql::server::settings;
 use crate::contract::{Call, Outcome};
+use crm_metadata::replica::{Data, LogEnd, Position};
 
 /// Reports the kind and the system identifier of the data, and the contents of the side directory.
 pub(crate) fn report(call: &Call, instance: &Instance) -> Outcome {
-    let (side, channel) = (SideDirectory::of(instance), &call.channel);
+    let side = SideDirectory::of(instance);
     let system = system(instance);
     let data = match instance.datadir.join("standby.signal").try_exists() {
-        _ if is_empty(instance) => "empty",
-        _ if side.has_rewind_marker()? => "rewinding",
-        Ok(true) if system.is_some() => "standby",
-        Ok(false) if system.is_some() => "primary",
-        _ => "unknown",
+        _ if is_empty(instance) => Data::Empty,
+        _ if side.has_rewind_marker()? => Data::Rewinding,
+        Ok(true) if system.is_some() => Data::Standby,
+        Ok(false) if system.is_some() => Data::Primary,
+        _ => Data::Unknown,
     };
-    channel.attribute("data", data);
-    system.iter().for_each(|system| channel.attribute("system", system));
-    let lost: usize = side.lost().iter().map(|(_, list)| list.lines().count()).sum();
-    channel.attribute("lost", lost);
-    side.renewed().iter().for_each(|request| channel.attribute("renewed", request));
+    call.channel.report(|it| (it.data, it.system) = (Some(data), system));
+    let lost = side.lost().iter().map(|(_, list)| list.lines().count() as u64).sum();
+    call.channel.report(|it| (it.lost, it.renewed) = (Some(lost), side.renewed()));
     Ok(())
 }
 
@@ -38,11 +37,10 @@ pub(crate) fn report_end(call: &Call, instance: &Instance) {
     let deadline = call.context.deadline.for_probe();
     let Ok(control) = ControlFile::read(instance, deadline) else { return };
     if control.is_clean() {
-        call.channel.attribute("stopped_at", control.checkpoint);
+        call.channel.report(|it| it.stopped_at = Some(control.checkpoint));
     }
     if let Some((timeline, end)) = wal_end::of_stopped(instance, &control, deadline) {
-        call.channel.attribute("timeline", timeline);
-        call.channel.attribute("end", end);
+        call.channel.report(|it| (it.timeline, it.end) = (Some(timeline), Some(LogEnd::At(end))));
         report_fork(call, instance, timeline);
     }
 }
@@ -50,7 +48,7 @@ pub(crate) fn report_end(call: &Call, instance: &Instance) {
 /// Reports what the cluster needs to know about a running standby, besides its `facts`.
 pub(crate) fn report_standby(call: &Call, instance: &Instance, server: i32, facts: &ServerState) {
     if standby_name::is_outdated(call, instance, server) {
-        call.channel.attribute("misnamed", "yes");
+        call.channel.report(|it| it.misnamed = true);
     }
     // A standby that has restarted knows only what it has replayed, and may have more on its disk.
     let replayed = facts.replayed.filter(|_| facts.primary.is_none());
@@ -59,21 +57,17 @@ pub(crate) fn report_standby(call: &Call, instance: &Instance, server: i32, fact
         replayed.and_then(|from| wal_end::after(instance, facts.timeline, from, deadline));
     let known = facts.replayed.map(|end| (facts.timeline, end));
     let Some((timeline, end)) = on_disk.or(known) else { return };
-    if timeline != facts.timeline {
-        call.channel.attribute("timeline", timeline);
-    }
-    // A failover must not take a lower bound for the end.
-    if on_disk.is_some() || replayed.is_none() {
-        call.channel.attribute("end", end);
-    }
+    call.channel.report(|it| {
+        it.timeline = (timeline != facts.timeline).then_some(timeline);
+        // A failover must not take a lower bound for the end.
+        it.end = (on_disk.is_some() || replayed.is_none()).then_some(LogEnd::At(end));
+    });
     report_fork(call, instance, timeline);
 }
 
 /// Reports where this timeline began.
 pub(crate) fn report_fork(call: &Call, instance: &Instance, timeline: u32) {
-    if let Some((_, fork)) = forks(instance, timeline).last() {
-        call.channel.attribute("fork", fork);
-    }
+    call.channel.report(|it| it.fork = forks(instance, timeline).last().map(|(_, fork)| *fork));
 }
 
 /// Each earlier timeline in the history of this one, and where it ended.

@@ -4,11 +4,11 @@ use super::{logical_slots, other_slots, peers, slots, standby_name};
 use crate::agents::pgsql::Instance;
 use crate::agents::pgsql::health::commit_waits::Awaited;
 use crate::agents::pgsql::queries::client::Connection;
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::queries::session::{self, Session};
 use crate::agents::pgsql::server::{programs, settings};
 use crate::contract::deadline::Pause;
 use crate::contract::{Call, Failure, Outcome};
+use crm_metadata::replica::{Position, words};
 
 /// The clients' `synchronous_commit`. A value for the agent's own role says nothing about them.
 macro_rules! commit_mode {
@@ -61,7 +61,7 @@ pub(crate) fn sync(call: &Call, instance: &Instance) -> Outcome {
     statements.push("SELECT pg_current_wal_flush_lsn()".to_owned());
     let rows = session::rows(session.write_then(&statements))?;
     logical_slots::hold_back_consumers(&session)?;
-    call.channel.attribute("position", rows.lines().last().unwrap_or_default());
+    call.channel.report(|it| it.position = rows.lines().last().and_then(Position::parse));
     Ok(())
 }
 
@@ -122,40 +122,32 @@ pub(crate) fn report(session: &Session<'_>, line: &str) -> Option<Awaited> {
     let slot_risk = other_slots::tend_primary(session).or_else(|| logical_slots::warning(at_risk));
     let program_risk = programs::check_for_service(instance).err().map(|failure| failure.reason);
     let risks = Vec::from_iter(slot_risk.into_iter().chain(program_risk));
-    for (name, value) in [
-        ("standbys", found.standbys.join(" ")),
-        ("duplicates", found.duplicates.join(" ")),
-        ("wrong_replica", found.warnings.join("; ")),
-        ("warning", risks.join("; ")),
-        ("copying", copying.to_owned()),
-        ("awaits", awaits.clone()),
-        ("awaits_any", if any { "yes" } else { "no" }.to_owned()),
-    ] {
-        if !value.is_empty() {
-            call.channel.attribute(name, value);
-        }
-    }
+    let sentences = |all: &[String]| (!all.is_empty()).then(|| all.join("; "));
+    call.channel.report(|it| {
+        (it.standbys, it.duplicates) = (found.standbys.clone(), found.duplicates.clone());
+        (it.wrong_replica, it.warning) = (sentences(&found.warnings), sentences(&risks));
+        it.copying = words(copying);
+        (it.awaits, it.awaits_any) = ((!awaits.is_empty()).then(|| words(&awaits)), Some(any));
+    });
 
     let confirmed = |node: &str| match mode {
-        "remote_apply" => position_of(standby_name::of(call, node), replayed.split(' ')),
-        _ => position_of(node, found.standbys.iter().map(String::as_str)),
+        "remote_apply" => position_of(standby_name::of(call, node), &words(replayed)),
+        _ => position_of(node, &found.standbys),
     };
     let standbys = awaits.split_whitespace().map(|it| (it.to_owned(), confirmed(it))).collect();
     let is_known = !awaits.contains('?') && found.duplicates.is_empty();
     is_known.then_some(Awaited { standbys, any })
 }
 
-/// Looks a name up among `NAME=POSITION` entries.
-fn position_of<'a>(name: &str, entries: impl Iterator<Item = &'a str>) -> Option<Position> {
-    let mut pairs = entries.filter_map(|entry| entry.split_once('='));
-    pairs.find(|(it, _)| *it == name).and_then(|(_, position)| Position::parse(position))
+fn position_of(name: &str, entries: &[(String, Position)]) -> Option<Position> {
+    entries.iter().find(|(it, _)| it == name).map(|(_, position)| *position)
 }
 
 /// The replicas that stream from a primary, sorted by the node that they claim to be.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Connections {
-    /// `NODE=FLUSHED` for each node whose name exactly one replica uses.
-    standbys: Vec<String>,
+    /// The flushed position of each node whose name exactly one replica uses.
+    standbys: Vec<(String, Position)>,
     /// The nodes whose name several replicas use. The server waits for any one of those.
     duplicates: Vec<String>,
     warnings: Vec<String>,
@@ -174,7 +166,9 @@ impl Connections {
             let flushing: Vec<_> = named.iter().filter(|[_, at, ..]| !at.is_empty()).collect();
             match flushing.as_slice() {
                 [] => {}
-                [[_, flushed, ..]] => found.standbys.push(format!("{node}={flushed}")),
+                [[_, flushed, ..]] => {
+                    found.standbys.extend(Position::parse(flushed).map(|at| ((*node).into(), at)))
+                }
                 several => {
                     let from: Vec<&str> = several.iter().map(|[.., address]| *address).collect();
                     found.duplicates.push((*node).to_owned());
@@ -226,7 +220,7 @@ const SHOW: &str = "SHOW synchronous_standby_names";
 
 #[cfg(test)]
 mod tests {
-    use super::{Connections, awaits};
+    use super::{Connections, awaits, words};
 
     const NAMES: [(&str, &str); 2] = [("b", "b"), ("c", "c@1.5")];
 
@@ -247,7 +241,7 @@ mod tests {
         let sort = |replicas| Connections::sort(replicas, &NAMES);
         let found =
             sort("b,0/10,crm_b,10.0.0.2 b,,,10.0.0.8 c,0/30,,10.0.0.9 c@1.5,0/20,crm_c,10.0.0.3");
-        assert_eq!(found.standbys, ["b=0/10", "c=0/20"]);
+        assert_eq!(found.standbys, words("b=0/10 c=0/20"));
         assert!(found.warnings.is_empty(), "{found:?}");
 
         let found = sort("b,0/10,crm_b,10.0.0.2 B,0/30,,10.0.0.8 c,0/30,crm_c,10.0.0.9");

@@ -3,12 +3,12 @@
 use super::peers::{self, Peer};
 use super::{login_fault, slots};
 use crate::agents::pgsql::Instance;
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::rejoin::rejoin_method::{self, Source};
 use crate::agents::pgsql::server::programs;
 use crate::contract::Failure;
 use crate::contract::deadline::Deadline;
 use crate::shared::child;
+use crm_metadata::replica::Position;
 
 pub(crate) struct Upstream<'a> {
     instance: &'a Instance,

@@ -1,7 +1,7 @@
 //! Reads the titles of the server's processes, which needs no connection.
 
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::shared::procfs::{self, Stat};
+use crm_metadata::replica::Position;
 
 /// The pid and the title of each child of the server.
 pub(crate) fn children(server: i32) -> Vec<(i32, String)> {

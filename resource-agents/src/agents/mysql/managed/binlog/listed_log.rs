@@ -9,8 +9,8 @@ use crate::agents::mysql::client;
 use crate::agents::mysql::managed::Server;
 use crate::agents::mysql::managed::queries::quoted;
 use crate::contract::deadline::Deadline;
-use crate::replicated::position::Position;
 use crate::shared::child;
+use crm_metadata::replica::Position;
 
 const EVENTS_PER_QUERY: usize = 5000;
 const MAX_OUTPUT: u64 = 1 << 26;

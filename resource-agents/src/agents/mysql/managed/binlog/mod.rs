@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use crate::contract::Call;
 use crate::contract::deadline::Deadline;
 use crate::replicated::markers::Marker;
-use crate::replicated::position::Position;
+use crm_metadata::replica::Position;
 use gtids::{Gtid, Gtids};
 
 /// The first event follows four magic bytes.

@@ -19,7 +19,7 @@ use crate::contract::Outcome;
 use crate::contract::deadline::Deadline;
 use crate::replicated::QueryError;
 use crate::replicated::markers::Marker;
-use crate::replicated::position::Position;
+use crm_metadata::replica::Position;
 use new_columns::{Fill, NewColumns};
 
 /// Why the data differ.

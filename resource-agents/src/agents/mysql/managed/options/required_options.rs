@@ -57,7 +57,7 @@ pub(crate) fn enforce(server: &Server<'_>, state: &ServerState, deadline: Deadli
         }
         // A primary does not need it, and is restarted before it becomes a replica.
         if !state.0.is_on("log_slave_updates") {
-            call.channel.attribute("pending_restart", "log_slave_updates");
+            call.channel.report(|it| it.pending_restart = vec!["log_slave_updates".to_owned()]);
         }
     }
     if !settings.is_empty() {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use super::followed;
 use super::slot::{self, Slot};
 use crate::agents::pgsql::Instance;
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::queries::session::Session;
 use crate::agents::pgsql::replication::peers::SLOT_PREFIX;
 use crate::agents::pgsql::replication::upstream::Upstream;
+use crm_metadata::replica::Position;
 
 /// A standby that is away must not delay a planned move for long.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);

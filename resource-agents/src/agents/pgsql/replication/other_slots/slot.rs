@@ -1,8 +1,8 @@
 //! A permanent replication slot that is not one of the cluster's own.
 
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::queries::session::Session;
 use crate::agents::pgsql::replication::peers::SLOT_PREFIX;
+use crm_metadata::replica::Position;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Slot {

@@ -4,8 +4,8 @@ use super::followed;
 use super::slot::{self, Slot};
 use crate::agents::pgsql::data::files;
 use crate::agents::pgsql::data::segments::Segments;
-use crate::agents::pgsql::queries::server_state::Position;
 use crate::agents::pgsql::queries::session::Session;
+use crm_metadata::replica::Position;
 
 /// The order is that of the warnings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
