@@ -2,7 +2,7 @@
 
 use super::{ClusterProblem, NAMED, ProblemKind, WHY_CHARS};
 use crate::formatting::{clause, names};
-use crate::served::{failed_service, runs};
+use crate::served::{lacks_service, runs};
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::{GroupStatus, NeedReport, NeedState, NeedStatus, Status};
 use crm_core::types::id::{NodeId, ServiceId};
@@ -106,7 +106,7 @@ fn without_needs(group: &GroupStatus, status: &Status) -> Option<ClusterProblem>
     } else {
         "it stays until another node can run it with all that it needs".to_owned()
     };
-    let lacks_service = failed_service(group, status).is_some();
+    let lacks_service = lacks_service(group, status);
     let (id, node) = (group.id.clone(), node.clone());
     let kind =
         ProblemKind::NeedsUnmet { group: id.clone(), node: node.clone(), needs, lacks_service };

@@ -1,47 +1,66 @@
-//! Decides whether a group is served. The problems, `/health`, the metrics, the page, the alerts
-//! and the recorded outages all ask here.
+//! Whether the status shows a group as served, by the core's rule. The problems, `/health`, the
+//! metrics, the page, the alerts and the recorded outages all ask here.
 
-use crate::replication::stream;
-use crm_core::data::checks::Health;
 use crm_core::data::packet::GroupPhase;
-use crm_core::data::replication::{PRIMARY, Server, Term};
-use crm_core::data::status::{
-    GroupStatus, ManagedStatus, NeedState, NodeState, NodeStatus, Reason, Status, UnmetNeed,
-};
-use crm_core::model::SyncMode;
-use crm_core::types::id::NodeId;
+use crm_core::data::served::{self, Cause, Facts};
+use crm_core::data::status::{GroupStatus, ManagedStatus, NodeState, NodeStatus, Reason, Status};
+
+/// What a cause means for the group's clients.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Effect {
+    None,
+    /// The group runs, but serves no clients.
+    Impairs,
+    Stops,
+}
+
+fn effect(cause: &Cause<'_>) -> Effect {
+    match cause {
+        Cause::NoOwner | Cause::NotRunning | Cause::Frozen(_) => Effect::Stops,
+        Cause::ServiceDown(_) | Cause::CheckFails(_) | Cause::CommitsWait(_) => Effect::Impairs,
+        // A failed named check says only that another node would be better.
+        Cause::Ending | Cause::AdditionsStarting | Cause::NamedCheckFails(_) => Effect::None,
+    }
+}
+
+fn causes<'a>(group: &'a GroupStatus, status: &Status) -> impl Iterator<Item = Cause<'a>> {
+    let is_service = |name: &str| status.everywhere.iter().any(|service| service.name == name);
+    let (unmet_services, unmet_checks) =
+        group.unmet_needs.iter().partition(|unmet| is_service(&unmet.need));
+    let database = served::database(&group.id, group.follows.as_ref());
+    let service = status.services.iter().find(|service| service.id.as_str() == database);
+    let is_blocked = service.and_then(|it| it.managed.as_ref()).is_some_and(commits_wait);
+    let facts = Facts {
+        has_reachable_owner: has_reachable_owner(group, status),
+        is_ending: group.ending,
+        phase: group.phase,
+        starts_additions: group.starts_additions,
+        is_left_broken: is_left_broken(group),
+        frozen: group.frozen.as_deref(),
+        check_fault: group.check_fault.as_ref(),
+        unmet_services,
+        unmet_checks,
+        blocked_database: (status.complete && is_blocked).then_some(database),
+    };
+    facts.causes()
+}
 
 /// Whether the group's clients get service, as far as the cluster knows.
 #[must_use]
 pub fn is_served(group: &GroupStatus, status: &Status) -> bool {
-    runs(group, status) && impairment(group, status).is_none()
+    causes(group, status).all(|cause| effect(&cause) == Effect::None)
 }
 
-/// Whether its resources run on a reachable node. The last report of a silent node may be outdated.
+/// Whether its resources run on a reachable node.
 #[must_use]
 pub fn runs(group: &GroupStatus, status: &Status) -> bool {
-    let is_started = group.phase == GroupPhase::Running || group.starts_additions;
-    let is_frozen = group.frozen.is_some();
-    is_started && has_reachable_owner(group, status) && !is_left_broken(group) && !is_frozen
+    causes(group, status).all(|cause| effect(&cause) != Effect::Stops)
 }
 
 /// Why a group that [`runs`] serves no clients.
 #[must_use]
 pub fn impairment(group: &GroupStatus, status: &Status) -> Option<String> {
-    if let Some(UnmetNeed { need, reason, .. }) = failed_service(group, status) {
-        return Some(format!("service {need} is down: {reason}"));
-    }
-    if let Some(fault) = &group.check_fault
-        && let Health::Failing(failure) = &fault.health
-    {
-        return Some(format!("the check of {} fails: {failure}", fault.resource));
-    }
-
-    let followed = group.follows.as_ref().filter(|follow| follow.role == PRIMARY);
-    let name = followed.map_or(group.id.as_str(), |follow| follow.service.as_str());
-    let service = status.services.iter().find(|service| service.id.as_str() == name)?;
-    (status.complete && commits_wait(service.managed.as_ref()?))
-        .then(|| format!("the commits of service {name} are blocked until it has a standby"))
+    causes(group, status).find(|cause| effect(cause) == Effect::Impairs).map(|it| it.to_string())
 }
 
 /// Why a group that should run is certainly not served. `None` also if that is not known.
@@ -82,33 +101,14 @@ pub(crate) fn reported(group: &GroupStatus) -> Option<&str> {
     })
 }
 
-/// A needed service that is down on the group's node. A failed named check says only that another
-/// node would be better.
-pub(crate) fn failed_service<'a>(group: &'a GroupStatus, status: &Status) -> Option<&'a UnmetNeed> {
-    let is_service = |name: &str| status.everywhere.iter().any(|service| service.name == name);
-    let mut unmet = group.unmet_needs.iter();
-    unmet.find(|unmet| unmet.state == NeedState::Failed && is_service(&unmet.need))
+/// Whether a needed service is down on the group's node.
+pub(crate) fn lacks_service(group: &GroupStatus, status: &Status) -> bool {
+    causes(group, status).any(|cause| matches!(cause, Cause::ServiceDown(_)))
 }
 
-/// Whether `sync: required` blocks the commits of a running primary.
 pub(crate) fn commits_wait(managed: &ManagedStatus) -> bool {
-    let Some(ledger) = &managed.ledger else { return false };
-    let primary = managed.copies.get(&ledger.primary).filter(|copy| copy.server == Server::Primary);
-    let is_in_charge = primary.is_some() && matches!(ledger.term(), Term::Opening | Term::Serving);
-
-    let is_away = |node: &NodeId| {
-        managed
-            .copies
-            .get(node)
-            .is_none_or(|copy| copy.standbys_report_themselves() && !copy.streams)
-            || stream(managed, node).is_some_and(|one| one.missing)
-    };
-    let awaited = ledger.awaited();
-    let is_blocked = match ledger.waits_for_one() {
-        true => awaited.keys().all(is_away),
-        false => awaited.keys().any(is_away),
-    };
-    managed.sync == SyncMode::Required && is_in_charge && is_blocked
+    let ManagedStatus { sync, ledger, copies, .. } = managed;
+    ledger.as_ref().is_some_and(|it| served::commits_wait(*sync, it, |node| copies.get(node)))
 }
 
 pub(crate) fn is_silent(node: &NodeStatus) -> bool {

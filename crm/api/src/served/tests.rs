@@ -2,8 +2,10 @@
 
 use super::*;
 use crate::{Annotations, ClusterProblem, DownSince, Gravity, ProblemInput, problems};
-use crm_core::data::checks::{CheckFailure, CheckFault};
-use crm_core::data::status::NeedStatus;
+use crm_core::data::checks::{CheckFailure, CheckFault, Health};
+use crm_core::data::replication::{CopyReport, Ledger, Server, Standby};
+use crm_core::data::status::{NeedState, NeedStatus, ServiceStatus, UnmetNeed};
+use crm_core::model::SyncMode;
 use std::time::Duration;
 
 const CHANGES: [fn(&mut Status); 8] = [
@@ -63,6 +65,28 @@ fn a_group_is_down_in_the_status_exactly_when_it_is_not_served() {
 
     let with_failed_router = status(1 << 3);
     assert!(is_served(&with_failed_router.groups[0], &with_failed_router));
+}
+
+#[test]
+fn a_primary_is_not_served_while_its_commits_wait_for_a_silent_standby() {
+    for (sync, is_blocked) in [(SyncMode::Required, true), (SyncMode::On, false)] {
+        let mut ledger = Ledger::new("alpha".into(), "1");
+        ledger.standbys.insert("beta".into(), Standby::default());
+        let primary = CopyReport { server: Server::Primary, ..CopyReport::default() };
+        let copies = [("alpha".into(), primary)].into();
+        let managed = ManagedStatus { sync, ledger: Some(ledger), copies, ..Default::default() };
+
+        let mut status = status(0);
+        status.services.push(ServiceStatus {
+            id: "web".into(),
+            roles: Default::default(),
+            reason: String::new(),
+            answers: Default::default(),
+            managed: Some(managed),
+        });
+        assert!(runs(&status.groups[0], &status));
+        assert_eq!(is_served(&status.groups[0], &status), !is_blocked);
+    }
 }
 
 #[test]

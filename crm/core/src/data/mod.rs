@@ -25,6 +25,7 @@ mod record_fingerprint;
 pub mod replication;
 pub mod revision;
 pub mod rollback;
+pub mod served;
 pub mod silence;
 pub mod stale_mark;
 pub mod status;

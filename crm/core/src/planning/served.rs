@@ -2,8 +2,8 @@
 
 use super::scene::Scene;
 use crate::data::packet::GroupPhase;
-use crate::data::record::{GrantState, Record};
-use crate::data::status::NeedState;
+use crate::data::record::{Failures, GrantState, Record};
+use crate::data::served::{self, Cause, Facts};
 use crate::model::Group;
 use crate::types::id::{GroupId, NodeId};
 
@@ -25,47 +25,92 @@ pub(crate) fn serving_node<'a>(
     (phase == GroupPhase::Running && !is_stopped).then_some(&grant.owner)
 }
 
-/// `None` if the group's clients get an answer, as far as its owner knows.
-pub(crate) fn why_unserved(scene: Scene<'_>, record: &Record, group: &Group) -> Option<String> {
-    let Some(owner) = holder(record, &group.id) else { return Some("it is stopping".to_owned()) };
-    let is_reachable = scene.is_reachable(owner);
-    let report = if is_reachable { scene.last_report(owner) } else { None };
-    let state = report.and_then(|report| report.groups.get(&group.id));
-    let (Some(report), Some(state)) = (report, state) else {
-        return Some("that node does not report".to_owned());
-    };
-
-    if state.phase != GroupPhase::Running {
-        return Some(state.reason.clone().unwrap_or_else(|| "it has not started".to_owned()));
-    }
-    if let Some(fault) = &state.check_fault
-        && fault.health.is_failing()
-    {
-        return Some(format!("the check of {} {}", fault.resource, fault.health));
-    }
-    if let Some(why) = &state.frozen {
-        return Some(why.clone());
-    }
-    for name in &group.needs {
-        if !record.intents.stops(&name.as_str().into())
-            && let Some(need) = report.needs.get(name)
-            && need.state == NeedState::Failed
-            && let Some(unmet) = need.unmet(name)
-        {
-            return Some(format!("that node {unmet}"));
-        }
-    }
-    None
+/// The decision for which the planner asks.
+#[derive(Clone, Copy)]
+enum Purpose {
+    /// R42: whether an edit works.
+    Edit,
+    /// R43, R44: whether planned work may go on.
+    PlannedWork,
 }
 
-/// Whether the group is served, has all of its data, and runs beside the role that it follows.
+impl Purpose {
+    fn counts(self, cause: &Cause<'_>, record: &Record) -> bool {
+        match (cause, self) {
+            (Cause::ServiceDown(unmet) | Cause::NamedCheckFails(unmet), _)
+                if record.intents.stops(&unmet.need.as_str().into()) =>
+            {
+                false
+            }
+            // The status calls such a group served. But a move away from that node is due to a
+            // failure, and a reboot must not leave the group there.
+            (Cause::NamedCheckFails(_), Purpose::Edit) => false,
+            // The planned work itself takes the standby away.
+            (Cause::CommitsWait(_), Purpose::PlannedWork) => false,
+            _ => true,
+        }
+    }
+
+    fn first_cause(self, scene: Scene<'_>, record: &Record, group: &Group) -> Option<String> {
+        let id = &group.id;
+        let owner = record.owner(id).filter(|owner| scene.is_reachable(owner));
+        let report = owner.and_then(|owner| scene.last_report(owner));
+        let (Some(owner), Some(report), Some(state)) =
+            (owner, report, report.and_then(|report| report.groups.get(id)))
+        else {
+            return Some(Cause::NoOwner.to_string());
+        };
+
+        let failures = record.failures.get(id).and_then(|nodes| nodes.get(owner));
+        let unmet = group.needs.iter().filter_map(|name| report.needs.get(name)?.unmet(name));
+        let unmet = Vec::from_iter(unmet);
+        let (unmet_services, unmet_checks) =
+            unmet.iter().partition(|it| scene.cluster.everywhere_service(&it.need).is_some());
+        let database = served::database(id, group.follow.as_ref());
+        let facts = Facts {
+            has_reachable_owner: true,
+            is_ending: holder(record, id).is_none(),
+            phase: state.phase,
+            starts_additions: state.extended_from.is_some(),
+            is_left_broken: failures.is_some_and(Failures::is_blocked) && state.reason.is_some(),
+            frozen: state.frozen.as_deref(),
+            check_fault: state.check_fault.as_ref(),
+            unmet_services,
+            unmet_checks,
+            blocked_database: commits_wait(scene, record, database).then_some(database),
+        };
+
+        let cause = facts.causes().find(|cause| self.counts(cause, record))?;
+        Some(match (cause, &state.reason) {
+            (Cause::NotRunning | Cause::AdditionsStarting, Some(reason)) => reason.clone(),
+            _ => cause.to_string(),
+        })
+    }
+}
+
+fn commits_wait(scene: Scene<'_>, record: &Record, database: &str) -> bool {
+    let mut services = scene.cluster.managed().filter(|it| it.id.as_str() == database);
+    services.any(|service| {
+        let copy_on = |node: &NodeId| scene.copy_on(service, node);
+        let ledger = record.ledgers.get(&service.id);
+        ledger.is_some_and(|ledger| served::commits_wait(service.sync, ledger, copy_on))
+    })
+}
+
+/// R42: `None` if the group's clients get an answer from all of its resources.
+pub(crate) fn why_unserved(scene: Scene<'_>, record: &Record, group: &Group) -> Option<String> {
+    Purpose::Edit.first_cause(scene, record, group)
+}
+
+/// Whether the group is served, has all that it needs and all of its data, and runs beside the role
+/// that it follows.
 pub(crate) fn is_healthy(scene: Scene<'_>, record: &Record, id: &GroupId) -> bool {
     let (Some(group), Some(owner)) = (scene.cluster.group(id), record.owner(id)) else {
         return false;
     };
-    let data = scene.data_of(owner, id);
-    let lacks_data = data.is_some_and(|data| data.incomplete);
-    why_unserved(scene, record, group).is_none() && !lacks_data && has_role(scene, group, owner)
+    let lacks_data = scene.data_of(owner, id).is_some_and(|data| data.incomplete);
+    let is_served = Purpose::PlannedWork.first_cause(scene, record, group).is_none();
+    is_served && !lacks_data && has_role(scene, group, owner)
 }
 
 fn has_role(scene: Scene<'_>, group: &Group, node: &NodeId) -> bool {

@@ -8,6 +8,7 @@ mod managed_services;
 mod placement_input;
 mod reboot;
 mod retry_backoff;
+mod served;
 mod voters;
 mod waits;
 mod watchdog_proof;
