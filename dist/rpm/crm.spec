@@ -29,6 +29,18 @@ explanation for every decision.
 mv %{buildroot}/usr/share/zsh/vendor-completions %{buildroot}/usr/share/zsh/site-functions
 install -D -m 644 -t %{buildroot}/usr/share/licenses/crm %{crm_source}/LICENSE-APACHE %{crm_source}/LICENSE-MIT
 
+%pre
+if [ "$1" -gt 1 ]; then
+    case $(/usr/bin/crm --version 2>/dev/null) in
+    "crm 0."[1-5].*)
+        if systemctl --quiet is-active crmd.service crm-witness.service 2>/dev/null; then
+            echo "crm: the running daemon is too old for a rolling upgrade; upgrade every node and the witness to 0.6.0 first, or stop all daemons and then upgrade" >&2
+            exit 1
+        fi
+        ;;
+    esac
+fi
+
 %post
 systemd-sysusers crm.conf
 if selinuxenabled 2>/dev/null && ! semodule -i /usr/share/selinux/packages/crm.cil; then

@@ -162,8 +162,8 @@ impl Talk {
             number: self.numbers[peer % PEERS],
             echo: Some(Talk::incarnation(own.as_str())),
             seen: self.sent.get(&NodeId::new(name)).copied().unwrap_or_default(),
-            minor_lowest: crm_core::data::packet::MINOR_LOWEST,
-            minor_highest: crm_core::data::packet::MINOR_HIGHEST,
+            minor_lowest: crm_core::data::encoding::MINOR_LOWEST,
+            minor_highest: crm_core::data::encoding::MINOR_HIGHEST,
             message,
         };
         self.give(Input::Packet {

@@ -3,8 +3,8 @@
 
 levels=(lints unit simulation namespaces upgrade machines fuzz load standbys stalls operator imports replicas page stores postgresql long machines-long
     storage drbd-9 ansible debian-13 aarch64 release)
-# What counts as released: a later version reads its files and talks to it.
-releases=(9ba4d64 b6502a8 52042f8 cbdb01f3 cecd83ba 3876c7fa d915a3cf)
+# The release from which a rolling upgrade works. What the others have stored is in tests/stored.
+previous_release=d915a3cf
 
 mapfile -t slow_tests < <(grep '^[a-z]' tests/runner/slow-unit-tests.txt)
 mapfile -t slow_node_tests < <(grep '^[a-z]' tests/runner/slow-node-tests.txt)
@@ -165,31 +165,20 @@ namespaces() {
     nodes
 }
 
-has_history() { tests/released "${releases[0]}" --there; }
+has_history() { tests/released "$previous_release" --there; }
 
-# `.ci/run` has time only for these.
-outer_releases=("${releases[0]}" "${releases[-1]}")
-
-lints_and_outer_releases() {
-    local release
+lints_and_previous_release() {
     source_lints
     enumerations
-    has_history || return 0
-    for release in "${outer_releases[@]}"; do tests/released "$release"; done
+    if has_history; then tests/released "$previous_release"; fi
 }
 
-upgrade_from() {
+upgrade() {
     node_packages
-    local release program
-    for release; do
-        program=$(tests/released "$release")
-        CRM_RELEASED=$program nodes --ignored upgrade::
-    done
+    local program
+    program=$(tests/released "$previous_release")
+    CRM_RELEASED=$program nodes --ignored upgrade::
 }
-
-upgrade_from_outer_releases() { upgrade_from "${outer_releases[@]}"; }
-
-upgrade() { upgrade_from "${releases[@]}"; }
 
 load() {
     node_packages
@@ -224,9 +213,8 @@ replicas() {
     namespaces_packages
     need resource-agents /usr/lib/ocf/resource.d/heartbeat redis-server redis-server mariadb-server mariadbd nftables nft tini tini
     CRM_MYSQLD=$(conda_program mysql-server 8.0 mysqld)
-    CRM_RELEASED=$(tests/released 3876c7fa)
-    CRM_RELEASED_0_6=$(tests/released d915a3cf)
-    export CRM_MYSQLD CRM_RELEASED CRM_RELEASED_0_6
+    CRM_RELEASED=$(tests/released "$previous_release")
+    export CRM_MYSQLD CRM_RELEASED
     use_optimised_program
     part debian-12 nodes --ignored --nocapture replica_faults:: a_planned_move_loses_nothing mysql_sessions::
     need mmdebstrap mmdebstrap

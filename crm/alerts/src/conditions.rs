@@ -13,7 +13,6 @@ use crm_core::types::digest::digest;
 use crm_core::types::id::GroupId;
 use serde_json::Value;
 
-/// Earlier releases know these two conditions by the same names.
 pub(crate) const QUORUM: &str = "quorum";
 pub(crate) const ALONE: &str = "alone";
 const DOWN: &str = "down/";

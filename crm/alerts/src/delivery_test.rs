@@ -2,10 +2,10 @@
 //! other rights. The request and the results travel in the history.
 
 use crate::{Undelivered, marks, redelivery};
+use crm_api::alert_note;
 use crm_api::{ApiError, Client, Reply, Request};
 use crm_collections::SortedMap;
 use crm_config::AlertSpec;
-use crm_core::data::compat::events::alert_note;
 use crm_core::data::status::event::EventData;
 use crm_core::types::id::NodeId;
 use std::io::Write;
@@ -39,7 +39,7 @@ pub fn test_delivery(
         }
         _ => recipients.iter().map(AlertSpec::id).collect(),
     };
-    let (since, began) = (client.background().clock, Instant::now());
+    let (since, began) = (client.background()?.clock, Instant::now());
     let text = alert_note("a test is requested from every node", &[marks::TEST.to_owned()]);
     client.request(Request::Alerted { text, failed: false })?;
 
@@ -47,7 +47,7 @@ pub fn test_delivery(
     while results.len() < nodes.len() * recipients.len() {
         std::thread::sleep(POLL);
         let noted = noted_results(control, since)?;
-        let stopped = client.background().without_alert_service;
+        let stopped = client.background()?.without_alert_service;
         for node in nodes {
             for (index, recipient) in ids.iter().copied().enumerate() {
                 let result = match noted.get(&redelivery::test_id(recipient, node)) {

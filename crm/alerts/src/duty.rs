@@ -4,17 +4,12 @@ use crm_api::Snapshot;
 use crm_core::data::status::NodeState;
 use crm_core::types::id::NodeId;
 
-/// The protocol version since which alerts follow the problem list.
-const FOLLOWS_PROBLEMS: u8 = 4;
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Duty {
     pub(crate) me: Option<NodeId>,
     /// The reachable nodes that can send: the coordinator, then the others by name. The first one
     /// is the sender.
     pub(crate) able: Vec<NodeId>,
-    /// A node of an earlier release considers itself the sender, of the kinds that it knows.
-    pub(crate) earlier_release_sends: bool,
     pub(crate) quorum: bool,
     /// Fewer than half of the voters are reachable, so the others may have a quorum.
     pub(crate) minority: bool,
@@ -30,20 +25,12 @@ impl Duty {
             able.extend(status.node.clone());
         }
         able.sort_by_key(|node| (Some(node) != coordinator, node.clone()));
-        let is_current = |node: &NodeId| {
-            Some(node) == status.node.as_ref()
-                || status.versions.get(node).is_some_and(|minor| *minor >= FOLLOWS_PROBLEMS)
-        };
-        let earlier_release_sends = able.first().is_some_and(|first| !is_current(first));
-        able.retain(|node| {
-            is_current(node) && !snapshot.background.without_alert_service.contains(node)
-        });
+        able.retain(|node| !snapshot.background.without_alert_service.contains(node));
         let voters = || status.nodes.iter().chain(&status.witness).filter(|node| node.voter);
         let reachable = voters().filter(|node| node.state == NodeState::Online).count();
         Duty {
             me: status.node.clone(),
             able,
-            earlier_release_sends,
             quorum: status.quorum,
             minority: !status.quorum && reachable * 2 < voters().count(),
         }

@@ -8,7 +8,7 @@
 //! - `next CONDITION DIGEST`: the next step that the alert names. Without `began`, the note is
 //!   that of an open alert which was sent again.
 //!
-//! Earlier releases pass over the forms that they do not know.
+//! A reader skips the forms that it does not know.
 
 use crate::alert::{Alert, State, kind_of};
 use crate::conditions::QUORUM;
@@ -68,7 +68,7 @@ pub(crate) struct Open {
 }
 
 impl Open {
-    /// Whether the recipients have another next step. An earlier release has not noted any.
+    /// Whether the recipients have another next step.
     pub(crate) fn is_outdated_by(&self, next: &str) -> bool {
         !next.is_empty() && self.steps.values().next_back().is_none_or(|last| *last != digest(next))
     }
@@ -185,7 +185,7 @@ impl Marks {
             match Mark::parse(mark) {
                 Mark::Began(name) => {
                     let alert =
-                        described.clone().unwrap_or_else(|| of_earlier_release(name, &blank));
+                        described.clone().unwrap_or_else(|| without_description(name, &blank));
                     let known = &mut self.conditions.entry(name.to_owned()).or_default().began;
                     if known.get(&labels(&alert)).is_none_or(|known| known.number < entry.number) {
                         let (number, by, steps) =
@@ -252,7 +252,7 @@ impl Marks {
     }
 }
 
-fn of_earlier_release(condition: &str, blank: &Alert) -> Alert {
+fn without_description(condition: &str, blank: &Alert) -> Alert {
     let (kind, gravity) = match condition {
         QUORUM => (AlertKind::QuorumLost, Gravity::Down),
         _ => (AlertKind::NoOtherNode, Gravity::Risk),

@@ -9,8 +9,8 @@ use crate::redelivery::{Redelivery, Task};
 use crate::spool::Spool;
 use crate::triggers::{Step, Watch};
 use crm_api::{ApiError, Client, Reply, Request, Snapshot, StampedEvent};
+use crm_api::{alert_note, parse_alert_note};
 use crm_collections::SortedMap;
-use crm_core::data::compat::events::{alert_note, parse_alert_note};
 use crm_core::types::id::{Digest, NodeId};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -75,7 +75,7 @@ impl Service {
     /// Returns when no recipient is left.
     fn follow(&mut self) -> Result<(), ApiError> {
         while !self.configure()? {
-            let background = self.connect()?.background();
+            let background = self.connect()?.background()?;
             self.configured_since = background.clock.unwrap_or(0);
             for alert in background.undelivered_alerts {
                 let message = format!(
@@ -185,7 +185,7 @@ impl Service {
     /// Connects, and reports that this service runs.
     fn connect(&self) -> Result<Client, ApiError> {
         let mut client = Client::connect_masked(&self.control)?;
-        // A daemon of an earlier release refuses this request.
+        // This is refused to a user who may only read.
         let _ = client.request(Request::AlertServiceRuns);
         Ok(client)
     }

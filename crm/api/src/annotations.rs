@@ -40,7 +40,7 @@ pub struct Annotations {
     pub without_alert_service: SortedSet<NodeId>,
     /// Oldest first.
     pub undelivered_alerts: Vec<UndeliveredAlert>,
-    /// The present time on the clock of [`StampedEvent::number`]; `None` from an earlier release.
+    /// The present time on the clock of [`StampedEvent::number`].
     pub clock: Option<u64>,
 }
 

@@ -80,19 +80,18 @@ impl Client {
         self.send(request)?;
         match self.receive()? {
             Reply::Problem(problem) => Err(ApiError::Problem(problem)),
-            Reply::Status(mut status) => {
-                crm_core::data::compat::status::upgrade(&mut status);
-                Ok(Reply::Status(status))
-            }
             reply => Ok(reply),
         }
     }
 
-    /// What the history adds to the status; empty where the daemon is too old to be asked.
-    pub fn background(&mut self) -> Annotations {
-        match self.request(Request::Background) {
-            Ok(Reply::Background(background)) => background,
-            _ => Annotations::default(),
+    /// What the history adds to the status.
+    ///
+    /// # Errors
+    /// As [`Client::request`].
+    pub fn background(&mut self) -> Result<Annotations, ApiError> {
+        match self.request(Request::Background)? {
+            Reply::Background(background) => Ok(background),
+            _ => Err(ApiError::unexpected_reply()),
         }
     }
 
@@ -193,10 +192,7 @@ impl Iterator for Stream {
     fn next(&mut self) -> Option<Self::Item> {
         while !self.ended {
             match self.client.receive() {
-                Ok(Reply::Event(mut entry)) => {
-                    crm_core::data::compat::events::upgrade(&mut entry.event);
-                    return Some(Ok(entry));
-                }
+                Ok(Reply::Event(entry)) => return Some(Ok(entry)),
                 Ok(Reply::Missed(count)) => self.missed = self.missed.saturating_add(count),
                 Ok(Reply::End) => self.ended = true,
                 Ok(Reply::Problem(problem)) => {

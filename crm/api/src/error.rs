@@ -83,6 +83,10 @@ impl From<ApiError> for Hinted {
 }
 
 impl ApiError {
+    pub(crate) fn unexpected_reply() -> ApiError {
+        ApiError::Protocol("the daemon's reply does not fit the request".to_owned())
+    }
+
     /// The exit code for this error.
     #[must_use]
     pub fn exit(&self) -> Exit {

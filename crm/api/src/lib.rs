@@ -8,6 +8,7 @@
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod alert_note;
 mod annotations;
 mod availability;
 mod client;
@@ -31,6 +32,7 @@ mod standby_evidence;
 mod test_events;
 mod timestamps;
 
+pub use alert_note::{alert_note, parse_alert_note};
 pub use annotations::{Annotations, Order, Remark, Repairs, UndeliveredAlert};
 pub use availability::{Availability, Period};
 pub use client::{Client, DEFAULT_SOCKET, Stream};

@@ -88,7 +88,7 @@ pub struct UnusableDevice {
     pub device: String,
     pub agent: String,
     pub error: String,
-    /// When its failure was first reported; `None` from an earlier release.
+    /// When its failure was first reported.
     #[serde(default)]
     pub since: Option<Duration>,
 }

@@ -11,11 +11,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub status: Status,
-    /// That node's checks of the fencing devices. Empty if the daemon is too old to report them.
+    /// That node's checks of the fencing devices.
     pub devices: Vec<DeviceCheck>,
-    /// Empty if the daemon is too old.
     pub down_since: DownSince,
-    /// Empty if the daemon is too old.
     pub background: Annotations,
     /// The time of the query.
     pub now: Duration,
@@ -25,19 +23,14 @@ impl Snapshot {
     /// # Errors
     /// The daemon cannot be asked.
     pub fn ask(client: &mut Client) -> Result<Snapshot, ApiError> {
-        let status = match client.request(Request::Status)? {
-            Reply::Status(status) => *status,
-            _ => return Err(ApiError::Protocol("the daemon's reply is not a status".to_owned())),
+        let (Reply::Status(status), Reply::Devices(report), Reply::DownSince(down_since)) = (
+            client.request(Request::Status)?,
+            client.request(Request::Devices)?,
+            client.request(Request::DownSince)?,
+        ) else {
+            return Err(ApiError::unexpected_reply());
         };
-        let mut devices = match client.request(Request::Devices) {
-            Ok(Reply::Devices(report)) => report.devices,
-            _ => Vec::new(),
-        };
-        let down_since = match client.request(Request::DownSince) {
-            Ok(Reply::DownSince(since)) => since,
-            _ => DownSince::new(),
-        };
-        let background = client.background();
+        let (status, mut devices, background) = (*status, report.devices, client.background()?);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         crate::power_state::correct(&mut devices, &status, &background, now);
         Ok(Snapshot { status, devices, down_since, background, now })

@@ -47,8 +47,8 @@ impl Session {
         Ok(Snapshot::ask(&mut self.client)?)
     }
 
-    pub(crate) fn background(&mut self) -> Annotations {
-        self.client.background()
+    pub(crate) fn background(&mut self) -> Result<Annotations, Failure> {
+        Ok(self.client.background()?)
     }
 
     /// Resolves a node name given by the operator, which may be another form of the host name, such as `uname -n` prints.
@@ -67,13 +67,9 @@ impl Session {
     }
 
     pub(crate) fn revisions(&mut self) -> Result<RevisionsReport, Failure> {
-        match self.client.request(Request::Revisions) {
-            Ok(Reply::Revisions(report)) => Ok(report),
-            Ok(other) => Err(unexpected(&other)),
-            Err(ApiError::Problem(problem)) if problem.kind == Refusal::BadRequest => {
-                Err(Failure::refused("this node's daemon is too old for that", "upgrade it"))
-            }
-            Err(error) => Err(error.into()),
+        match self.client.request(Request::Revisions)? {
+            Reply::Revisions(report) => Ok(report),
+            other => Err(unexpected(&other)),
         }
     }
 
@@ -81,7 +77,7 @@ impl Session {
         Ok(self.client.request(request)?)
     }
 
-    /// Asks the daemon to exit. An older daemon may exit before it replies, so a closed connection also counts as success.
+    /// Asks the daemon to exit. It may do so before it replies.
     pub(crate) fn end(&mut self, request: Request) -> Result<(), Failure> {
         match self.client.request(request) {
             Ok(Reply::Ending) | Err(ApiError::Closed) => Ok(()),
@@ -104,8 +100,7 @@ impl Session {
             Ok(Reply::Preview(preview)) => *preview,
             Ok(other) => return Err(unexpected(&other)),
             Err(ApiError::Problem(problem)) if problem.kind == Refusal::BadRequest => {
-                let reason = "a name is not valid, or this node's daemon has to be upgraded";
-                return Err(unavailable(Exit::Failed, reason));
+                return Err(unavailable(Exit::Failed, "a name is not valid"));
             }
             Err(error) => return Err(error.into()),
         };
@@ -137,23 +132,13 @@ impl Session {
         self.outcome(reply, repeating)
     }
 
-    /// Sends a request that an older daemon does not know, and `older` if that is the case.
-    pub(crate) fn ask_or(&mut self, request: Request, older: Request) -> Result<Reply, Failure> {
-        match self.client.request(request) {
-            Err(ApiError::Problem(it)) if it.kind == Refusal::BadRequest => self.ask(older),
-            reply => Ok(reply?),
-        }
-    }
-
     /// Confirms a death whatever the node's fencing devices report.
     pub(crate) fn confirm_despite_devices(
         &mut self,
         node: NodeId,
         overrides_quorum: bool,
     ) -> Result<String, Failure> {
-        let older = Request::Command(Command::confirm_dead(node.clone(), overrides_quorum).into());
-        let reply =
-            self.ask_or(Request::ConfirmDespiteDevices { node, overrides_quorum }, older)?;
+        let reply = self.ask(Request::ConfirmDespiteDevices { node, overrides_quorum })?;
         self.outcome(reply, SAFE_TO_REPEAT)
     }
 

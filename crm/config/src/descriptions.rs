@@ -4,7 +4,7 @@
 //!
 //! 1. what the agent reports on this machine, when a new text is checked;
 //! 2. what was committed with the configuration in force;
-//! 3. what is [assumed](committed::assumed) of an agent that earlier releases knew by name.
+//! 3. what is [assumed](committed::assumed) of an agent that was known by name before agents described themselves.
 //!
 //! A daemon uses only 2 and 3, so all nodes read a configuration alike, whatever is installed on them.
 
@@ -21,7 +21,6 @@ pub(crate) struct Description {
     /// `meta` lists every parameter of the agent.
     pub(crate) is_complete: bool,
     /// The description equals the one that is assumed without meta-data, so it is not committed.
-    /// Earlier releases can then still read the cluster state.
     is_assumed: bool,
 }
 

@@ -2,11 +2,11 @@
 
 use crate::redact::Redactor;
 use crate::redact::known::{SecretValue, is_secret_line};
-use crate::yaml_tree::{TextRange, shorten};
+use crate::yaml_tree::TextRange;
 use annotate_snippets::renderer::DecorStyle;
 use annotate_snippets::{Annotation, AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 use crm_collections::{SortedMap, SortedSet};
-use crm_core::model::{ConfigRisk, Newer};
+use crm_core::model::ConfigRisk;
 use std::fmt;
 use std::sync::Arc;
 
@@ -17,9 +17,6 @@ pub const DIAGNOSTICS_MAX: usize = 100;
 const MERGED_FROM: usize = 3;
 /// How many of the merged places a warning names.
 const NAMED_MAX: usize = 6;
-
-/// The protocol version from which nodes read spellings such as `yes`, `1 s` and `systemd: nginx`.
-const RELAXED_SPELLINGS_MINOR: u8 = 4;
 
 /// How serious a diagnostic is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -266,8 +263,6 @@ pub(crate) struct Findings {
     in_force: bool,
     /// The risks of the configuration that this text replaces.
     inherited: Vec<String>,
-    /// The first spelling that earlier releases refuse.
-    pub(crate) newer: Option<Newer>,
 }
 
 impl Findings {
@@ -285,11 +280,10 @@ impl Findings {
             errors: 0,
             in_force: false,
             inherited: Vec::new(),
-            newer: None,
         }
     }
 
-    /// For a text that may already be in force: whatever an earlier release accepted stays accepted.
+    /// For a text that may already be in force: whatever was once accepted stays so.
     pub(crate) fn in_force(name: &str, text: &str) -> Findings {
         Findings { in_force: true, ..Findings::new(name, text) }
     }
@@ -337,14 +331,6 @@ impl Findings {
     }
     pub(crate) fn warning(&mut self, at: TextRange, message: impl Into<String>) -> &mut Diagnostic {
         self.add(Severity::Warning, at, message.into())
-    }
-
-    /// Notes a spelling that earlier releases refuse. Every node parses the text, so `crm apply` waits until all can read it.
-    pub(crate) fn relaxed_spelling(&mut self, spelling: &str) {
-        self.newer.get_or_insert_with(|| Newer {
-            what: format!("the spelling `{}`", shorten(spelling)),
-            minor: RELAXED_SPELLINGS_MINOR,
-        });
     }
 
     /// Whether any error was found so far.

@@ -98,7 +98,7 @@ pub fn unavoidable_wait(device: &FenceDevice) -> Span {
 /// Removes `delay` where the nodes take turns, and extends each timeout that was left at its default.
 ///
 /// `delay` is meant to decide a tie. The turns do that already, and a power-off that sleeps through its turn is never carried out. The lengths of the
-/// turns are left as the reader computed them, because a node with an earlier release computes the same.
+/// turns are left as the reader computed them, because all nodes must compute the same.
 pub(crate) fn fit(cluster: &mut Cluster, places: &Places) {
     let may_tie = may_tie(cluster);
     let Fencing::Devices { devices, fixed, .. } = &mut cluster.fencing else { return };

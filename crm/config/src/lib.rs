@@ -66,7 +66,7 @@ pub use witness::{CLUSTERS_MAX, CheckedWitness, WitnessConfig, WitnessedCluster,
 pub use yaml_parser::{DEPTH_MAX, NODES_MAX, SCALAR_BYTES_MAX, TEXT_BYTES_MAX};
 
 use crm_collections::SortedMap;
-use crm_core::model::{Cluster, META_DATA_MINOR, Newer, join_committed, split_committed};
+use crm_core::model::{Cluster, join_committed, split_committed};
 use crm_core::types::id::GroupId;
 use crm_core::types::time::Span;
 use crm_metadata::committed;
@@ -198,20 +198,11 @@ fn read_and_validate(
     if meta_data.len() > TEXT_BYTES_MAX {
         findings.error(0..0, format!("the agents' meta-data exceed {TEXT_BYTES_MAX} bytes"));
     }
-    let newer = to_commit
-        .keys()
-        .next()
-        .map(|agent| Newer { what: format!("the meta-data of {agent}"), minor: META_DATA_MINOR });
     let cluster = cluster.filter(|_| !findings.has_errors());
-    let spelling = findings.newer.take();
     let diagnostics = findings.finish();
     let found = diagnostics.iter().flat_map(Diagnostic::with_repeats);
     let risks = found.filter_map(Diagnostic::as_risk).take(DIAGNOSTICS_MAX).collect();
-    let cluster = cluster.map(|mut cluster| {
-        let needs = [spelling, newer, cluster.newer.take()];
-        let newest = needs.into_iter().flatten().max_by_key(|it| it.minor);
-        Cluster { risks, newer: newest, ..cluster }
-    });
+    let cluster = cluster.map(|cluster| Cluster { risks, ..cluster });
     let committed = join_committed(text, &meta_data);
     Checked { cluster, diagnostics, committed, alerts, outage_limits }
 }

@@ -4,7 +4,7 @@ use crate::diagnostic::{Findings, Severity};
 use crate::yaml_tree::{Entry, Tree, Value, shorten};
 
 /// Cuts off a final `---`. People end a file with it, and YAML begins a second, empty document there.
-pub(crate) fn without_final_marker<'t>(text: &'t str, findings: &mut Findings) -> &'t str {
+pub(crate) fn without_final_marker(text: &str) -> &str {
     let is_blank = |rest: &str| rest.trim().is_empty() || rest.trim_start().starts_with('#');
     let (mut start, mut end) = (text.len(), text.len());
     for line in text.split_inclusive('\n').rev() {
@@ -14,9 +14,6 @@ pub(crate) fn without_final_marker<'t>(text: &'t str, findings: &mut Findings) -
         } else if !is_blank(line.strip_prefix("...").unwrap_or(line)) {
             break;
         }
-    }
-    if end < text.len() {
-        findings.relaxed_spelling("--- at the end");
     }
     text.get(..end).unwrap_or(text)
 }

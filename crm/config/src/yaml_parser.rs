@@ -35,7 +35,7 @@ pub(crate) fn read(text: &str, findings: &mut Findings) -> Option<Tree> {
     if !invisible_characters::check_encoding(text, findings) {
         return None;
     }
-    let text = yaml_mistakes::without_final_marker(text, findings);
+    let text = yaml_mistakes::without_final_marker(text);
     match parse(text, DuplicateKeyPolicy::Error) {
         Ok(tree) => {
             findings.secrets = secret_values(&tree);

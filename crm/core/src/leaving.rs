@@ -4,7 +4,6 @@
 use crate::commands::Commands;
 use crate::consensus::View;
 use crate::data::packet::{GroupPhase, Message};
-use crate::data::planned_move::PLANNED_MINOR;
 use crate::data::record::Record;
 use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
@@ -225,10 +224,8 @@ impl Leaving {
         if agreed && !self.awaits_ledger(view, local) {
             out.push(Effect::StepDown);
             if view.coordinating().is_some() {
-                let peers = view.members.versions().iter().filter(|(name, minor)| {
-                    **minor >= PLANNED_MINOR && !view.env.is_witness_store(name)
-                });
-                peers.for_each(|(name, _)| out.send(name, Message::Farewell));
+                let peers = view.peers().keys().filter(|name| !view.env.is_witness_store(name));
+                peers.for_each(|name| out.send(name, Message::Farewell));
             }
             out.push(Effect::Halt { reason: "left in order".to_owned(), failed: false });
         }

@@ -24,6 +24,7 @@ mod options;
 
 mod log;
 
+mod migrate;
 mod realtime;
 
 mod links;
@@ -63,15 +64,18 @@ mod event_loop;
 #[cfg(fuzzing)]
 pub mod fuzzing;
 
+#[cfg(test)]
+mod stored_tests;
+
 pub use agent_program::AgentProgram;
 pub use config::unapplied_config::{CONFIG_MODE, base_of_edit};
 pub use fencing::watchdog::unfit as unfit_watchdog;
 pub use keys::{load as load_keys, sync_keys};
+pub use migrate::floor::refuse_old_daemon;
 pub use node_requests::VOLUME_STEP_PROGRAM;
 pub use options::{LogKind, Options};
 pub use startup::join_contact::{ContactProbe, probe_contact, resolve_contact};
 pub use startup::node_name::OwnName;
-pub use startup::reload::{ReloadCheck, check_for_older_daemon};
 pub use store::init_cluster::{create_cluster_with, save_contact};
 pub use store::replace_file;
 pub use support_report::{ReportFiles, ReportRedactor, ReportSource};

@@ -49,9 +49,6 @@ pub struct Options {
     /// Check for a running daemon with this working directory, and print JSON
     #[arg(long, hide = true, requires = "check", value_name = "DIR")]
     pub for_reload: Option<PathBuf>,
-    /// Check on behalf of an older release that has no --check
-    #[arg(long, hide = true, requires = "check")]
-    pub for_older_release: bool,
     #[arg(skip)]
     pub agent_program: crate::agent_program::AgentProgram,
 }

@@ -144,7 +144,7 @@ fn versions() -> String {
     let read = |path| std::fs::read_to_string(path).ok().map(|text| text.trim().to_owned());
     let all = [
         ("crm", Some(env!("CARGO_PKG_VERSION").to_owned())),
-        ("protocol", Some(crm_core::data::packet::MINOR_HIGHEST.to_string())),
+        ("protocol", Some(crm_core::data::encoding::MINOR_HIGHEST.to_string())),
         ("system", crm_linux::distribution::pretty_name()),
         ("kernel", read("/proc/sys/kernel/osrelease")),
         ("architecture", Some(std::env::consts::ARCH.to_owned())),

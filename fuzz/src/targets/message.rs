@@ -3,7 +3,8 @@
 use crate::planted;
 use crate::talk::Talk;
 use crm_core::data::encoding::{read_packet, write_packet};
-use crm_core::data::packet::{MINOR_HIGHEST, Message};
+use crm_core::data::encoding::MINOR_HIGHEST;
+use crm_core::data::packet::{Message};
 
 pub fn feed(data: &[u8]) {
     let Some((first, rest)) = data.split_first() else { return };

@@ -3,7 +3,7 @@
 use crate::planted;
 use crate::talk::Talk;
 use crm_core::data::encoding::read_stored;
-use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST};
+use crm_core::data::encoding::{MINOR_HIGHEST, MINOR_LOWEST};
 use crm_daemon::fuzzing::{decode_state, encode_state};
 
 pub fn feed(data: &[u8]) {

@@ -64,6 +64,7 @@ fn a_reload_is_refused_while_the_next_daemon_could_not_rejoin() {
     for (fault, words, repair) in [
         ("mv state/state s; echo x >state/state", "state/state", "mv s state/state"),
         ("mv state/state s", "belongs to no cluster", "mv s state/state"),
+        ("echo beta 7 >state/versions", "to 0.6.0 first", "echo beta 9 >state/versions"),
         ("echo x >run/ops/x.json", "x.json is damaged", "rm run/ops/x.json"),
         ("mount --bind -o ro state state", "Read-only file system", "umount -l state"),
         ("mv bin/crmd crmd", "cannot be executed", "mv crmd bin/crmd"),
@@ -76,6 +77,9 @@ fn a_reload_is_refused_while_the_next_daemon_could_not_rejoin() {
         install_script(alpha, broken);
         refused(&lab, "gave no result");
     }
+    // The answer of 0.5.0, while the state holds nothing that it could not read.
+    install_script(alpha, r#"echo '{"node":"alpha","stamp":{"epoch":99,"version":99}}'"#);
+    refused(&lab, "too old to run beside");
     lab.node_mut("alpha").upgrade(&crm_program());
     wait_whole(&lab);
     lab.wait("the report ends", LIMIT, |lab| !is_reported(lab));
@@ -92,9 +96,6 @@ fn a_check_that_hangs_leaves_the_daemon_running() {
     assert!(lab.fence_requests().is_empty(), "{}", lab.logs());
 }
 
-/// A stand-in for release 0.1.0. The level `upgrade` goes back to the real one.
-const OLDER: &str = "[ \"$1\" = --version ] && echo crmd 0.1.0 || exit 2";
-
 #[test]
 fn a_changed_host_name_does_not_change_the_node() {
     let mut lab = pair();
@@ -106,9 +107,6 @@ fn a_changed_host_name_does_not_change_the_node() {
     let alpha = lab.node("alpha");
     shell(alpha, "hostname beta");
     refused(&lab, "belongs to node alpha");
-    install_script(alpha, OLDER);
-    shell(alpha, "hostname ip-10-77-0-1");
-    refused(&lab, "uses the host name");
     shell(alpha, "hostname alpha");
     assert!(lab.fence_requests().is_empty(), "{}", lab.logs());
     alpha.crm(&["keep"]);

@@ -1,10 +1,11 @@
-//! From a release to the present program and back, one node after the other, while the groups run. `tests/run upgrade` builds each
-//! release in turn and names it in `CRM_RELEASED`.
+//! From the previous release to the present program and back, one node after the other, while the
+//! groups run. `tests/run upgrade` builds that release and names it in `CRM_RELEASED`.
 
 use super::support::{
-    THREE, TWO, WEB, bring_back, patient, pids, wait_possible, wait_whole, web_group, with_device,
+    HEARTBEAT, THREE, TWO, WEB, bring_back, patient, pids, rest, wait_possible, wait_whole,
+    web_group, with_device,
 };
-use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST};
+use crm_core::data::encoding::{MINOR_HIGHEST, MINOR_LOWEST};
 use crm_tests::namespaces::{Holding, Laboratory, Options, Probe, crm_program};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -27,8 +28,6 @@ fn found(names: &[&str]) -> Laboratory {
     lab.found(&config);
     lab.wait_running("web", "alpha");
     lab.wait_running("mail", "beta");
-    // The first release shows a vote one record before it counts. This changes nothing, and is committed no sooner.
-    lab.node("alpha").crm(&["online", "alpha"]);
     lab
 }
 
@@ -37,11 +36,11 @@ fn serving(lab: &Laboratory) -> Vec<(String, Vec<String>)> {
     lab.nodes.keys().map(|name| (name.clone(), pids(lab, name, "lab-web"))).collect()
 }
 
-/// Which format the file of a node's store has.
-fn format(lab: &Laboratory, name: &str) -> u8 {
+/// Whether the previous release could still read the file of a node's store.
+fn is_readable(lab: &Laboratory, name: &str) -> bool {
     let state = std::fs::read(lab.node(name).disk.join("state/state")).expect("the store");
     assert_eq!(&state[..8], b"crmstate");
-    state[8]
+    state[8] == 3 || state[20] <= MINOR_LOWEST
 }
 
 /// Takes one node to another program. Nothing that runs there may notice.
@@ -50,7 +49,7 @@ fn take_over(lab: &mut Laboratory, name: &str, program: &Path) {
     lab.node_mut(name).upgrade(program);
     wait_whole(lab);
     assert_eq!(serving(lab), before, "{name} started something anew\n{}", lab.logs());
-    assert_eq!(format(lab, name), 3, "the former program could not read it any more");
+    assert!(is_readable(lab, name), "the former program could not read it any more");
 }
 
 /// An operator's changes, given on one node: a line in the configuration, a group that is moved there and back.
@@ -73,13 +72,10 @@ fn change(lab: &Laboratory, on: &str, number: usize) {
         lab.wait_running("web", to);
     }
 
-    // The first release has no `crm plan`.
-    if node.run("crm", &["plan", "--help"]).code == 0 {
-        for option in ["--standby", "--without"] {
-            wait_possible(lab, "web", "beta");
-            let plan = node.crm(&["plan", option, "alpha"]);
-            assert!(plan.contains("web") && plan.contains("beta"), "{plan}");
-        }
+    for option in ["--standby", "--without"] {
+        wait_possible(lab, "web", "beta");
+        let plan = node.crm(&["plan", option, "alpha"]);
+        assert!(plan.contains("web") && plan.contains("beta"), "{plan}");
     }
 }
 
@@ -98,12 +94,10 @@ fn there_and_back(names: &[&str]) {
     let address = Holding::start(lab.process_of("beta"), MAIL.parse().expect("an address"));
     let mail = pids(&lab, "beta", "lab-web");
     let present = crm_program();
-    // The first release does not report its version.
-    let former = versions(&lab, "alpha").first().copied().unwrap_or(MINOR_LOWEST);
     for (number, name) in names.iter().enumerate() {
         take_over(&mut lab, name, &present);
         if number + 1 < names.len() {
-            assert!(versions(&lab, name).contains(&former), "{}", lab.logs());
+            assert!(versions(&lab, name).contains(&MINOR_LOWEST), "{}", lab.logs());
             let drawn = lab.node(name).crm(&["status"]);
             assert!(drawn.contains("versions differ"), "{drawn}");
         }
@@ -149,6 +143,79 @@ fn upgrade_of_three_nodes_there_and_back_while_their_groups_run() {
     there_and_back(THREE);
 }
 
+/// The cluster runs `first`, and gets a witness and then a node that run `second`. The other nodes
+/// follow, and the witness's vote then lets one of them go on alone.
+fn witness_and_joining_node(first: &Path, second: &Path) {
+    let names = |names: &[&str]| Vec::from_iter(names.iter().map(ToString::to_string));
+    let (beside, program) = (names(&["witness"]), Some(first.to_owned()));
+    let mut lab = Laboratory::new(Options { beside, program, ..Options::new(THREE, 1) });
+    let config = |lab: &Laboratory, nodes: &[&str], witness: &str| {
+        let nodes = names(nodes);
+        patient(&format!(
+            "cluster: lab\n{}{witness}{HEARTBEAT}{}groups:\n{}",
+            lab.nodes_yaml_of(&nodes),
+            lab.fencing_yaml_of(&nodes, "5s", "300ms"),
+            web_group("web", "alpha, beta", WEB, 80)
+        ))
+    };
+    let apply = |lab: &Laboratory, text: String| {
+        let path = lab.directory.join("new.yaml");
+        std::fs::write(&path, text).expect("the new file");
+        lab.node("alpha").crm(&["apply", "--yes", &path.display().to_string()]);
+    };
+    let witness_votes = |lab: &Laboratory| {
+        lab.view().is_some_and(|status| status.witness.is_some_and(|it| it.voter))
+    };
+    lab.found_of(&names(TWO), &config(&lab, TWO, ""));
+    lab.wait_running("web", "alpha");
+    let server = pids(&lab, "alpha", "lab-web");
+
+    let witness = format!("witness: {}\n", lab.address("witness", 0));
+    lab.node("alpha").crm(&["keygen", "--witness"]);
+    lab.node("witness").install(second);
+    lab.node("witness").serves("lab", &lab.node("alpha").etc("witness.authkeys"));
+    lab.node_mut("witness").start_witness();
+    apply(&lab, config(&lab, TWO, &witness));
+    lab.wait("the witness votes", Duration::from_secs(40), witness_votes);
+
+    apply(&lab, config(&lab, THREE, &witness));
+    for file in ["authkeys", "witness.authkeys"] {
+        std::fs::copy(lab.node("alpha").etc(file), lab.node("gamma").etc(file)).expect("the keys");
+    }
+    lab.node("gamma").install(second);
+    lab.node("gamma").crm(&["join", &lab.address("alpha", 0)]);
+    lab.node_mut("gamma").start_daemon(&[]);
+    wait_whole(&lab);
+
+    TWO.iter().for_each(|name| take_over(&mut lab, name, second));
+    // The witness changes its program under its stored vote.
+    lab.node_mut("witness").end_witness();
+    lab.node("witness").install(first);
+    lab.node_mut("witness").start_witness();
+    lab.node("gamma").crm(&["leave"]);
+    apply(&lab, config(&lab, TWO, &witness));
+    wait_whole(&lab);
+    lab.wait("the witness votes again", Duration::from_secs(40), witness_votes);
+    assert_eq!(pids(&lab, "alpha", "lab-web"), server, "web was started anew");
+    assert!(lab.fence_requests().is_empty(), "{:?}\n{}", lab.fence_requests(), lab.logs());
+
+    rest(&lab);
+    lab.power_off("alpha");
+    lab.wait_running("web", "beta");
+}
+
+#[test]
+#[ignore = "needs a release: tests/run upgrade"]
+fn upgrade_with_a_witness_and_a_joining_node() {
+    witness_and_joining_node(&released(), &crm_program());
+}
+
+#[test]
+#[ignore = "needs a release: tests/run upgrade"]
+fn downgrade_with_a_witness_and_a_joining_node() {
+    witness_and_joining_node(&crm_program(), &released());
+}
+
 /// Old or new, coordinator or not: the other one takes over, and the node that comes back may be of
 /// either version.
 fn one_dies_in_the_middle(names: &[&str]) {
@@ -167,7 +234,7 @@ fn one_dies_in_the_middle(names: &[&str]) {
         let next = if dies == "alpha" { present.clone() } else { released() };
         lab.node_mut(dies).install(&next);
         bring_back(&mut lab, dies);
-        assert_eq!(format(&lab, dies), 3);
+        assert!(is_readable(&lab, dies));
         wait_possible(&lab, "web", dies);
         lab.node(lives).crm(&["migrate", "web", dies]);
         lab.wait_running("web", dies);
@@ -208,7 +275,6 @@ fn mix(lab: &mut Laboratory, new: &str, old: &str) {
 #[ignore = "needs a release: tests/run upgrade"]
 fn upgrade_leaves_alerts_working_whichever_release_sends_them() {
     let mut lab = found(TWO);
-    let has_alerts = !versions(&lab, "alpha").is_empty();
     take_over(&mut lab, "beta", &crm_program());
     let (file, sent) = (lab.directory.join("new.yaml"), lab.directory.join("alerts"));
     let line = "$CRM_ALERT_GROUP $CRM_ALERT_KIND by $CRM_NODE: $CRM_ALERT_TEXT";
@@ -217,12 +283,7 @@ fn upgrade_leaves_alerts_working_whichever_release_sends_them() {
         sent.display()
     );
     std::fs::write(&file, lab.node("beta").crm(&["config"]) + &alerts).expect("the new file");
-    let applied = lab.node("beta").run("crm", &["apply", "--yes", &file.display().to_string()]);
-    // The first release has no alerts, so they cannot be configured while one of its nodes runs.
-    assert_eq!(applied.code == 0, has_alerts, "{applied:?}");
-    if !has_alerts {
-        return;
-    }
+    lab.node("beta").crm(&["apply", "--yes", &file.display().to_string()]);
     let mut expected = Vec::new();
     let mut expect = |lab: &Laboratory, alert: String, cause: &str| {
         expected.push(alert);

@@ -171,7 +171,7 @@ impl Watch {
         steps.extend(self.next_steps.repetitions(&present, &self.marks, is_own, now));
         steps.extend(self.resolutions(snapshot));
         // Notices depend on the marks of `down` alerts, so they wait for the next check.
-        if steps.is_empty() && self.duty.is_sender() && !self.duty.earlier_release_sends {
+        if steps.is_empty() && self.duty.is_sender() {
             steps = self.due_notices();
         }
         if let Some(first) = steps.first_mut() {
@@ -333,19 +333,11 @@ impl Watch {
         [QUORUM, ALONE].contains(&name) || conditions::group_of(name).is_some()
     }
 
-    fn handles_shared(&self, name: &str) -> bool {
-        self.duty.is_sender()
-            && !(self.duty.earlier_release_sends && [QUORUM, ALONE].contains(&name))
-    }
-
     fn is_due(&self, name: &str, status: &Status) -> bool {
         let (change, duty) = (marks::began(name), &self.duty);
         let Some(rank) = duty.rank() else { return false };
-        let takes_part = if Watch::is_shared(name) {
-            self.handles_shared(name)
-        } else {
-            rank == 0 || duty.quorum
-        };
+        let takes_part =
+            if Watch::is_shared(name) { self.duty.is_sender() } else { rank == 0 || duty.quorum };
         let is_electing = status.warning_details.contains(&Warning::NoCoordinator);
         let hold = match conditions::group_of(name) {
             _ if name == QUORUM && is_electing => ELECTION_HOLD,
@@ -366,7 +358,7 @@ impl Watch {
     /// A risk that one node sees, such as a device that it cannot reach, is resolved by that node.
     fn resolves(&self, name: &str, open: &Open) -> bool {
         match open.by.as_ref().filter(|by| self.duty.able.contains(by)) {
-            _ if Watch::is_shared(name) => self.handles_shared(name),
+            _ if Watch::is_shared(name) => self.duty.is_sender(),
             Some(by) => Some(by) == self.duty.me.as_ref(),
             None => self.duty.is_sender(),
         }

@@ -282,16 +282,13 @@ fn a_risk_that_only_another_node_sees_is_opened_and_resolved_by_that_node() {
 }
 
 #[test]
-fn another_node_sends_if_the_coordinator_has_no_alert_service_or_an_earlier_release() {
+fn another_node_sends_if_the_coordinator_has_no_alert_service() {
     let mut cluster = Cluster::with(&["web"]);
     cluster.snapshot.background.without_alert_service.insert("alpha".into());
     assert_eq!(cluster.pass(10), ["beta risk alert-service-stopped/alpha"]);
     let mut snapshot = cluster.snapshot.clone();
     snapshot.status.node = Some("beta".into());
-    snapshot.background = Annotations::default();
-    snapshot.status.versions.insert("alpha".into(), 3);
-    let duty = Duty::of(&snapshot);
-    assert!(duty.is_sender() && duty.earlier_release_sends);
+    assert!(Duty::of(&snapshot).is_sender());
 }
 
 #[test]

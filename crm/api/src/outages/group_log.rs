@@ -223,7 +223,7 @@ impl GroupLog {
         self.silent_to.clear();
     }
 
-    /// The group's node shows that it is alive. Earlier releases do not log the end of a silence.
+    /// The group's node shows that it is alive. The history may lack the end of a silence.
     fn forget_old_silence(&mut self, at: Moment) {
         let is_old = self.open.as_ref().is_some_and(|open| open.age(at.number) > EXPLAINS);
         if is_old && self.gap.is_none_or(|gap| !gap.own_node) {

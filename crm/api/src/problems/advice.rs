@@ -1,7 +1,6 @@
 //! Why a node cannot run a group, and the steps that change that.
 
 use crate::formatting::names;
-use crm_core::data::compat::status::last_failure;
 use crm_core::data::primary_history::STALE_PRIMARY;
 use crm_core::data::status::{
     Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Status, Warning,
@@ -108,7 +107,7 @@ pub(super) fn ways_out(group: &GroupStatus, excluded: &[&Exclusion], status: &St
 pub(super) fn obstacles(excluded: &[&Exclusion], status: &Status) -> String {
     let describe = |it: &&Exclusion| match (&it.obstacle, find_node(status, &it.node)) {
         (Obstacle::Failed { group, failures }, _) => {
-            format!("{group} failed on {}: {}", it.node, last_failure(failures).1)
+            format!("{group} failed on {}: {}", it.node, failures.last().1)
         }
         (Obstacle::Standby, Some(node)) if node.state == NodeState::Left => {
             format!("{it}, with its `crmd` stopped")

@@ -7,7 +7,6 @@ use crate::formatting::{left, names};
 use crate::replication::streams_and_can_take_over;
 use crate::served::{is_left_broken, is_served, is_silent, reported, runs};
 use crate::{Annotations, Remark};
-use crm_core::data::compat::status::last_failure;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::event::SilenceFinding;
 use crm_core::data::status::{
@@ -156,7 +155,7 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
         }
         _ if !status.in_maintenance(&group.id) && is_left_broken(group) => {
             let failure = group.owner.as_ref().and_then(|owner| group.failure_details.get(owner));
-            let cause = failure.map_or("", |failure| last_failure(failure).1);
+            let cause = failure.map_or("", |failure| failure.last().1);
             down(format!(
                 "on {on} {cause}; with `on_fail: block` it is neither restarted nor moved"
             ))
@@ -175,9 +174,8 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
                 group.failed_last.as_ref().and_then(|node| group.failure_details.get(node));
             let failure =
                 failure.or(group.failure_details.values().next()).filter(|_| owner.is_none());
-            let why = reported(group)
-                .or(failure.map(|it| last_failure(it).1))
-                .unwrap_or("it does not run");
+            let why =
+                reported(group).or(failure.map(|it| it.last().1)).unwrap_or("it does not run");
             let of = if status.maintenance.is_some() { "" } else { " GROUP" };
             down(format!("{why}, and the cluster restarts nothing during maintenance")).next(format!(
                 "ask the operator who began the maintenance whether that is intended; if not, `crm maintenance off{of}` lets the cluster start it",
@@ -271,7 +269,7 @@ fn unprotected(node: &str, status: &Status) -> Option<String> {
 
 /// A stop failed: which resource to stop where, and what `crm clear` does then.
 fn blocked(group: &GroupStatus, on: &str, status: &Status) -> Finding {
-    let failure = group.failure_details.get(&NodeId::new(on)).map(last_failure);
+    let failure = group.failure_details.get(&NodeId::new(on)).map(|it| it.last());
     let mut why =
         format!("a stop failed on {on}, so it may still run there and is started nowhere");
     why.extend(failure.map(|(_, cause)| format!("; {cause}")));
@@ -491,7 +489,7 @@ fn after_failures(group: &GroupStatus, status: &Status) -> Option<Finding> {
     let mut others = exclusions(group);
     others.retain(|it| !nodes.contains(&&it.node));
     let (mut why, mut next) = (
-        place + last_failure(last).1,
+        place + last.last().1,
         "fix what the error names, then `crm clear GROUP` tries again at once".to_owned(),
     );
     if !others.is_empty() {

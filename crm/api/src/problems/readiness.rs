@@ -86,18 +86,8 @@ fn line(
     let node = id.clone();
     match fault {
         None => {
-            let mut states = status.groups.iter().filter_map(|group| group.readiness.get(id));
-            let older_release = states.any(|state| *state == Readiness::Unsupported);
-            let why = match older_release {
-                true => {
-                    "that node or the coordinator runs an older release of crm, which has no \
-                     readiness checks"
-                }
-                false => "its readiness checks are under way",
-            };
-            ClusterProblem::new(ProblemKind::ReadinessUnknown { groups, node, older_release })
-                .why(why)
-                .next(if older_release { "upgrade all nodes" } else { "" })
+            let kind = ProblemKind::ReadinessUnknown { groups, node, older_release: false };
+            ClusterProblem::new(kind).why("its readiness checks are under way")
         }
         Some(fault @ ReadinessFault::SecondCopy { resource }) => {
             let is_lost = status.nodes.iter().any(|it| it.id == *id && it.state == NodeState::Lost);

@@ -6,9 +6,8 @@ use crate::replication::{
     blocking_holder, can_copy, can_take_over, rollback, state, stream, streams_and_can_take_over,
 };
 use crate::served::{commits_wait, is_served};
-use crm_core::data::compat::status::mark_reason;
 use crm_core::data::replication::{Ledger, STANDBY, Server, Term};
-use crm_core::data::stale_mark::MarkKind;
+use crm_core::data::stale_mark::{MarkKind, mark_reason};
 use crm_core::data::status::{GroupStatus, ManagedStatus, ServiceStatus, Status};
 use crm_core::model::SyncMode;
 use crm_core::types::id::{GroupId, NodeId, ServiceId};

@@ -7,9 +7,6 @@ use crm_alerts::{Undelivered, serve, test_delivery};
 use crm_api::Exit;
 use crm_core::data::status::NodeState;
 
-/// The protocol version since which the alert service sends the test.
-const TEST_MINOR: u8 = 5;
-
 pub(crate) fn run(place: &NodePaths, args: &Args, output: &mut Output) -> Result<Exit, Failure> {
     match args.command {
         AlertsCommand::Serve => {
@@ -35,8 +32,6 @@ fn test(place: &NodePaths, output: &mut Output) -> Result<Exit, Failure> {
         let id = &node.id;
         if node.state != NodeState::Online && Some(id) != status.node.as_ref() {
             output.line(format!("not tested: {id} is not online"))?;
-        } else if status.versions.get(id).is_some_and(|minor| *minor < TEST_MINOR) {
-            output.line(format!("not tested: {id} runs an earlier release"))?;
         } else {
             nodes.push(id.clone());
         }

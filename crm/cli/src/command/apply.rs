@@ -11,7 +11,7 @@ use crate::steps::precheck::ObjectionKind;
 use crate::steps::script_result::{self, PreviewResult, ScriptResult};
 use crm_api::Exit;
 use crm_core::data::command::Command;
-use crm_core::data::revision::{ApplyOptions, REVISIONS_MINOR};
+use crm_core::data::revision::ApplyOptions;
 use crm_core::model::split_committed;
 use crm_core::types::digest::digest;
 use crm_core::types::time::Span;
@@ -59,7 +59,6 @@ fn apply(
         revert_after: args.revert_on_failure.then(|| Span::millis(limit.as_millis() as u64)),
     };
     let mut options = (options != ApplyOptions::default()).then(|| Box::new(options));
-    // An older daemon would ignore the options, but refuses this question.
     let history = options.as_ref().map(|_| session.revisions()).transpose()?.unwrap_or_default();
 
     let Some(Wanted { text, in_force }) =
@@ -104,14 +103,14 @@ fn apply(
         limit = super::probation::time_to_start(old, new).clamp(DEFAULT_TIMEOUT, TIMEOUT_MAX);
         options.revert_after = Some(Span::millis(limit.as_millis() as u64));
     }
-    let options = with_sudo_user(session, options)?;
+    let options = with_sudo_user(options);
     let said = session.change(Command::Apply { text, base, options })?;
     result.applied = true;
     if !is_new {
         return output.line("the waiting change goes ahead");
     }
 
-    // The daemon of an earlier release may save the old text too late for a script, or not at all.
+    // The daemon saves the old text too, but possibly too late for a script.
     let _ = keep(&place.previous_cluster_file(), split_committed(&in_force).0);
     output.line(said)?;
     if args.revert_on_failure {
@@ -127,13 +126,8 @@ fn apply(
     apply_settings::report(session, (&old, &new), args.wait, output)
 }
 
-/// Names the person behind `sudo` in the history, if all nodes keep one.
-fn with_sudo_user(session: &mut Session, options: Options) -> Result<Options, Failure> {
-    let Ok(user) = std::env::var("SUDO_USER") else { return Ok(options) };
-    let is_upgraded = session.status()?.versions.values().all(|minor| *minor >= REVISIONS_MINOR);
-    Ok(if is_upgraded {
-        Some(Box::new(ApplyOptions { user, ..*options.unwrap_or_default() }))
-    } else {
-        options
-    })
+/// Names the person behind `sudo` in the history.
+fn with_sudo_user(options: Options) -> Options {
+    let Ok(user) = std::env::var("SUDO_USER") else { return options };
+    Some(Box::new(ApplyOptions { user, ..*options.unwrap_or_default() }))
 }

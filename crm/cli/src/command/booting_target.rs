@@ -43,7 +43,7 @@ pub(super) fn await_target(
 
         let settling = targets.clone().find(|target| has_just_caught_up(found, target));
         let mut late = targets.filter(|target| may_catch_up(found, target)).map(|it| &it.node);
-        let background = session.background();
+        let background = session.background()?;
         let booting = late.clone().find(|node| has_just_started(&background, node));
         let awaited = booting.or(settling.map(|target| &target.node));
         let Some(node) = awaited.filter(|_| began.elapsed() < patience) else {

@@ -54,8 +54,7 @@ fn read_power(session: &mut Session, node: &NodeId) -> Result<Vec<DeviceCheck>, 
     }
 
     say(format!("asking the fencing devices of node {node} for its power state"));
-    let older = Request::FenceDrill { node: node.clone(), on: false };
-    devices_of(node, session.ask_or(Request::ReadPower { node: node.clone() }, older)?)
+    devices_of(node, session.ask(Request::ReadPower { node: node.clone() })?)
 }
 
 fn devices_of(node: &NodeId, reply: Reply) -> Result<Vec<DeviceCheck>, Failure> {

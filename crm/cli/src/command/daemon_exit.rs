@@ -4,7 +4,6 @@ use crate::daemon_client::Session;
 use crate::output::{Failure, Output, done, say};
 use crm_api::{Exit, Reply, Request};
 use crm_core::data::status::GroupStatus;
-use crm_daemon::ReloadCheck;
 
 /// A node that leaves stops even a group in maintenance, and no other node may then start it.
 pub(super) fn leave(session: &mut Session, output: &mut Output) -> Result<Exit, Failure> {
@@ -23,13 +22,7 @@ pub(super) fn leave(session: &mut Session, output: &mut Output) -> Result<Exit, 
 
 pub(super) fn keep(session: &mut Session, output: &mut Output) -> Result<Exit, Failure> {
     if let Reply::Version(daemon) = session.ask(Request::Version)? {
-        match crm_daemon::check_for_older_daemon(&daemon) {
-            ReloadCheck::Proceed => {}
-            ReloadCheck::Impossible(error) => {
-                say(format!("warning: cannot check that the next daemon will start: {error}"));
-            }
-            ReloadCheck::Refused(why) => return Err(Failure::refusal(why)),
-        }
+        crm_daemon::refuse_old_daemon(&daemon.version).map_err(Failure::refusal)?;
     }
     ending(session, Request::Keep, output)
 }

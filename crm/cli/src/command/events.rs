@@ -53,7 +53,7 @@ fn print_last(
 
 /// Converts an age such as `2h` to a number of the history.
 fn long_ago(place: &NodePaths, age: Duration) -> Result<u64, Failure> {
-    let clock = Client::connect(place.socket())?.background().clock;
+    let clock = Client::connect(place.socket())?.background()?.clock;
     let now = clock.map_or_else(local_time::now, Duration::from_micros);
     Ok(u64::try_from(now.saturating_sub(age).as_micros()).unwrap_or(u64::MAX))
 }

@@ -2,7 +2,7 @@
 
 use crate::args::{NodePaths, Plan};
 use crate::daemon_client::Session;
-use crate::output::{Failure, Output, say};
+use crate::output::{Failure, Output};
 use crate::render::plan::{Death, draw_loss};
 use crate::steps::apply_preview::{self, Source};
 use crate::steps::history::pace;
@@ -11,9 +11,7 @@ use crate::steps::script_result::{self, Move, PreviewResult, ScriptResult};
 use crate::steps::side_effects::asked_by;
 use crm_api::Exit;
 use crm_core::data::command::Command;
-use crm_core::data::config_change::CHANGES_MINOR;
-use crm_core::data::preview::{GroupChange, Impact, Preview, Scenario};
-use crm_core::data::status::Status;
+use crm_core::data::preview::{Impact, Scenario};
 use crm_core::types::id::NodeId;
 
 pub(crate) fn run(place: &NodePaths, args: &Plan, output: &mut Output) -> Result<Exit, Failure> {
@@ -55,17 +53,10 @@ fn plan(
     let node = NodeId::new(node);
     let standby = Command::Standby { node: node.clone() };
     let death = args.without.is_some().then(|| Death::of(&node, &status, &cluster));
-    let too_old = too_old_for_previews(&status);
-    let preview = match (too_old, &death) {
-        (Some(old), _) => {
-            say(format!(
-                "warning: node {old} runs an earlier release, so this is only an estimate: it leaves out what the moves do to other groups"
-            ));
-            estimate(&status, &node)
-        }
-        (None, Some(_)) => session.preview(Scenario::Without(node.clone()))?,
-        (None, None) => session.preview(Scenario::Command(standby.clone()))?,
-    };
+    let preview = session.preview(match death {
+        Some(_) => Scenario::Without(node.clone()),
+        None => Scenario::Command(standby.clone()),
+    })?;
     output.text(&draw_loss(&preview, &status, &node, death.as_ref(), &pace(place, &preview)?))?;
 
     if death.is_none() {
@@ -82,30 +73,6 @@ fn plan(
         needs_confirmation: death.as_ref().is_some_and(|it| it.needs_confirmation(change)),
     });
     result.changed = !result.moves.insert(moves.collect()).is_empty();
-    if too_old.is_none() {
-        result.preview = Some(PreviewResult::new(preview, |it| asked_by(&standby, it, &status)));
-    }
+    result.preview = Some(PreviewResult::new(preview, |it| asked_by(&standby, it, &status)));
     Ok(())
-}
-
-/// The coordinator or this node, if its daemon cannot make or pass on a preview.
-fn too_old_for_previews(status: &Status) -> Option<&NodeId> {
-    let mut nodes = status.coordinator.iter().chain(&status.node);
-    nodes.find(|node| status.versions.get(node).is_none_or(|minor| *minor < CHANGES_MINOR))
-}
-
-/// Sends each group of this node to the first other node that the coordinator calls possible.
-fn estimate(status: &Status, node: &NodeId) -> Preview {
-    let own = status.groups.iter().filter(|group| group.owner.as_ref() == Some(node));
-    let changes = own.map(|group| {
-        let next = group.verdicts.iter().find(|it| it.possible && it.node != *node);
-        GroupChange {
-            group: group.id.clone(),
-            effect: if next.is_some() { Impact::Moves } else { Impact::Stops },
-            from: Some(node.clone()),
-            to: next.map(|verdict| verdict.node.clone()),
-            ..GroupChange::default()
-        }
-    });
-    Preview { groups: changes.collect(), ..Preview::default() }
 }

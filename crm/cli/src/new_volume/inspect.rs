@@ -53,7 +53,7 @@ pub(crate) struct Inspection {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Contents {
-    /// A node of an earlier release does not say.
+    /// The disk has not been inspected.
     #[default]
     Unknown,
     /// Nothing, or only what an interrupted run has written.

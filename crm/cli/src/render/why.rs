@@ -10,8 +10,8 @@ use crm_api::{
     ClusterProblem, Gravity, Interruption, OutageLog, ProblemKind, Snapshot, degradations,
     is_served, runs,
 };
-use crm_core::data::compat::status::{last_failure, mark_reason};
 use crm_core::data::readiness::Readiness;
+use crm_core::data::stale_mark::mark_reason;
 use crm_core::data::status::{
     Decision, Exclusion, GroupStatus, NodeState, Obstacle, Reason, ResourcePhase, Status,
 };
@@ -179,7 +179,7 @@ fn how_it_came(group: &GroupStatus, status: &Status, outages: &OutageLog) -> Str
         Reason::Leaves(Exclusion {
             node, obstacle: Obstacle::Failed { group, failures }, ..
         }) => {
-            let cause = last_failure(failures).1;
+            let cause = failures.last().1;
             Some(format!("it is on {owner} because {group} failed on {node}: {cause}"))
         }
         _ => None,
@@ -250,7 +250,7 @@ fn resources(group: &GroupStatus, snapshot: &Snapshot) -> String {
 /// The same text, with the long reasons of failures cut down to a clause.
 fn mention(group: &GroupStatus, text: &str) -> String {
     group.failure_details.values().fold(text.to_owned(), |text, failures| {
-        text.replace(&failures.reason, &clause(last_failure(failures).1, MENTIONED_CHARS))
+        text.replace(&failures.reason, &clause(failures.last().1, MENTIONED_CHARS))
     })
 }
 

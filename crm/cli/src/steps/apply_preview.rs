@@ -19,8 +19,7 @@ use crm_config::{Change, ChangedValue, Diagnostics, Effect, Severity};
 use crm_core::data::command::Command;
 use crm_core::data::preview::{GroupChange, Preview, Scenario};
 use crm_core::data::revision::ApplyOptions;
-use crm_core::model::{Cluster, META_DATA_MINOR, WITNESS, split_committed};
-use crm_core::types::id::NodeId;
+use crm_core::model::split_committed;
 use std::path::Path;
 
 pub(crate) type Options = Option<Box<ApplyOptions>>;
@@ -114,21 +113,7 @@ pub(crate) fn preview(
             return Err(Failure::refused("the witness store is not safe", "nothing was changed"));
         }
     }
-    let (mut new, mut committed) = (new, checked.committed);
-    // Until all nodes understand meta-data, a text that can be read without them is applied
-    // without them.
-    if committed != text
-        && split_committed(&in_force).1.is_empty()
-        && let Some(node) = node_without_meta_data_support(session, &old)?
-        && let Ok(plain) = crm_config::parse(&text)
-    {
-        say(format!(
-            "note: node {node} runs an older version or has not joined yet, so the agents' meta-data do not take effect; \
-             run `crm apply` again when it is up to date"
-        ));
-        (new, committed) = (plain, text);
-    }
-    let text = committed;
+    let text = checked.committed;
     let status = session.status()?;
     let waits = status.groups.iter().any(|it| it.change_waits)
         || status.rollouts.values().any(|it| it.refusal.is_some());
@@ -237,14 +222,4 @@ fn correct(changes: &mut Vec<Change>, preview: &Preview) {
             _ => {}
         }
     }
-}
-
-fn node_without_meta_data_support(
-    session: &mut Session,
-    cluster: &Cluster,
-) -> Result<Option<NodeId>, Failure> {
-    let versions = session.status()?.versions;
-    let witness = cluster.witness.as_ref().map(|_| NodeId::new(WITNESS));
-    let mut nodes = cluster.nodes.iter().map(|node| node.id.clone()).chain(witness);
-    Ok(nodes.find(|node| versions.get(node).is_none_or(|minor| *minor < META_DATA_MINOR)))
 }

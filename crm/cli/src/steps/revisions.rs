@@ -61,7 +61,7 @@ pub(super) fn previous_text(
             ),
             format!("bring those nodes back; or check {0} and run `crm apply {0}`", file.display()),
         )),
-        // An earlier release has made the last change.
+        // No daemon has a note of the last change.
         None if file.exists() => read_file(&file),
         None => Err(Failure::refused(
             "no node that answers knows a previous configuration",

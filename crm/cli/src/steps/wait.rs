@@ -39,7 +39,7 @@ pub(crate) fn wait(
         let status = session.status()?;
         // Only a slow change has progress to show.
         let background =
-            if pause == LAST_LOOK { session.background() } else { Annotations::default() };
+            if pause == LAST_LOOK { session.background()? } else { Annotations::default() };
         for group in &status.groups {
             let step = progress(group, &background).map(|step| format!(", {step}"));
             let line = place_of(group) + &step.unwrap_or_default();

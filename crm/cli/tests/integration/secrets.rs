@@ -162,22 +162,6 @@ fn the_history_stays_masked_after_edits_and_a_restart_also_on_a_node_that_missed
 }
 
 #[test]
-fn messages_are_masked_for_all_while_a_node_of_an_older_release_would_pass_them_on() {
-    let (mut alpha, beta) = Machine::pair(&PLAIN.replace("ocf:test:switch", WITH_VALUES), true);
-    succeed(&beta, &["leave"]);
-    alpha.wait("beta has left", |_| !beta.home.join("run/crm.sock").exists());
-    alpha.write("state/versions", "beta 5\n");
-    succeed(&alpha, &["keep"]);
-    alpha.start_again();
-
-    alpha.wait_for("web", "running");
-    alpha.write("broken", ERROR);
-    alpha.crm(&["restart", "--yes", "--no-wait", "web"]);
-    alpha.wait("the error", |alpha| said(&alpha.crm(&["events"])).contains("no login"));
-    assert_masked(&said(&alpha.crm(&["events"])));
-}
-
-#[test]
 fn the_values_of_a_file_are_masked_in_the_output_of_every_program() {
     let machine = Machine::start(PLAIN);
     machine.wait_for("web", "running");

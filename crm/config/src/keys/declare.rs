@@ -35,13 +35,12 @@ pub(crate) struct PreviewKey<Model = ()> {
 
 /// Declares a module for each section, with a constant for each key. See [`super`] for the syntax.
 macro_rules! keys {
-    ($(mod $section:ident $title:literal at $places:tt $(for $model:ty)? {$(
+    ($(mod $section:ident $title:literal $(for $model:ty)? {$(
         $(#[$description:meta])+
         $id:ident $name:literal
         $(: $type:ty = $read:ident $arguments:tt)?
         $(, list of $item:ty)?
         $(, default $default:expr)?
-        $(, since $since:literal)?
         $(, preview $effect:ident($($field:ident).+, $show:expr) $(, order $order:literal)?)?;
     )+})+) => {
         $(pub(crate) mod $section {
@@ -53,7 +52,6 @@ macro_rules! keys {
             })+
 
             pub(crate) const ALL: &[&str] = &[$($name),+];
-            pub(crate) const SINCE: &[(&str, u8)] = &[$($(($name, $since),)?)+];
             #[allow(dead_code, reason = "some sections are only compared as a whole")]
             pub(crate) const PREVIEW: &[PreviewKey<$($model)?>] = &[$($(PreviewKey {
                 name: $name,
@@ -66,8 +64,6 @@ macro_rules! keys {
 
         /// Every key that `cluster.yaml` knows, by the part it belongs to; agents add their parameters.
         pub const KEYS: &[(&str, &[&str])] = &[$(($title, $section::ALL)),+];
-        /// The places of each section, and its keys that have a protocol version.
-        pub(crate) const VERSIONS: &[(&[&str], &[(&str, u8)])] = &[$((&$places, $section::SINCE)),+];
     };
 }
 

@@ -1,12 +1,10 @@
 //! The keys of `cluster.yaml` and `witness.yaml`, in the order in which messages list them.
 //!
-//! A section states its places in the file, where `*` is any name or list item. A key has a
-//! description, a constant and a name, followed by the parts that apply, in this order:
+//! A key has a description, a constant and a name, followed by the parts that apply, in this order:
 //!
 //! - `: TYPE = method(…)` names the method of `Reader` that reads the value, and `list of TYPE`
 //!   declares a list of names. A key with neither is read by the code of its section in `read/`.
 //! - `default VALUE` applies if the key is missing or invalid.
-//! - `since N` is the protocol version that added the key, if it is newer than its section.
 //! - `preview EFFECT(field, show)` makes `crm apply` print `name: old -> new` when this field of the
 //!   model changes. `order N` sorts these lines. `diff.rs` describes all other changes.
 
@@ -32,7 +30,7 @@ const MOVE_OR_STAY: Choices<OnDiskError> =
     &[("move", OnDiskError::Move), ("stay", OnDiskError::Stay)];
 
 keys! {
-    mod top "top" at [""] for Cluster {
+    mod top "top" for Cluster {
         /// The cluster's name. Required.
         CLUSTER "cluster";
         /// The machines, by name. Required.
@@ -46,29 +44,28 @@ keys! {
         /// How long one half waits in a tie before it fences the other. Measured by default.
         FENCING_DELAY "fencing_delay";
         /// Whether a fenced machine is switched on again after the takeover.
-        POWER_ON_AFTER_FENCING "power_on_after_fencing": bool = boolean(), default false,
-            since 6, preview Behaviour(power_on_after_fencing, plain);
+        POWER_ON_AFTER_FENCING "power_on_after_fencing": bool = boolean(), default false, preview Behaviour(power_on_after_fencing, plain);
         /// A test that a node must pass before it fences in a tie.
         TIEBREAK "tiebreak";
         /// Users who may run every command.
         OPERATORS "operators", preview Quiet(operators, words);
         /// Users who may start, stop and move groups.
-        OPERATE_ONLY "operate_only", since 3, preview Quiet(operate_only, words);
+        OPERATE_ONLY "operate_only", preview Quiet(operate_only, words);
         /// The recipients of alerts.
-        ALERTS "alerts", since 3;
+        ALERTS "alerts";
         /// How a node tests that it could take a group over.
-        READINESS "readiness", since 4;
+        READINESS "readiness";
         /// The groups of resources, by name.
         GROUPS "groups";
         /// What runs on several nodes at once, by name.
         SERVICES "services";
         /// Health checks that run on every node, by name.
-        CHECKS "checks", since 4;
+        CHECKS "checks";
         /// The commands of `crm reboot`.
-        REBOOT "reboot", since 6;
+        REBOOT "reboot";
     }
 
-    mod node "node" at ["nodes/*"] for NodeSpec {
+    mod node "node" for NodeSpec {
         /// One IP address for each network. Required.
         LINKS "links";
         /// Whether the node votes. The default depends on its position in the list.
@@ -78,7 +75,7 @@ keys! {
     }
 
     // `read/timing.rs` adjusts the omitted times to the given ones.
-    mod heartbeat "heartbeat" at ["heartbeat"] for Timing {
+    mod heartbeat "heartbeat" for Timing {
         /// The time between two heartbeats on each link.
         KEEPALIVE "keepalive": Span = duration(), default Timing::default().keepalive,
             preview Behaviour(keepalive, plain);
@@ -90,8 +87,7 @@ keys! {
             preview Behaviour(deadtime, plain);
         /// How long a lost node may stay silent before it is switched off. `pauses.rs` has the
         /// default.
-        TOLERATED_PAUSE "tolerated_pause": Span = duration(), default Span::ZERO,
-            since 6, preview Behaviour(tolerated_pause, plain);
+        TOLERATED_PAUSE "tolerated_pause": Span = duration(), default Span::ZERO, preview Behaviour(tolerated_pause, plain);
         /// How long a booting cluster waits for a group's preferred node.
         INITDEAD "initdead": Span = duration(), default Timing::default().initdead,
             preview Behaviour(initdead, plain);
@@ -115,23 +111,23 @@ keys! {
     }
 
     // All other keys of a device are parameters of its agent.
-    mod device "device" at ["fencing/*", "fencing/*/*", "fencing/*/all/*", "fencing/*/*/all/*"] {
+    mod device "device" {
         /// A fence agent, or `command`. Required.
         AGENT "agent";
         /// How long it may take. `fence_agent_waits::fit` extends the default for slow agents.
         TIMEOUT "timeout": Span = positive_duration(), default Span::secs(20);
     }
 
-    mod witness "witness" at ["witness"] {
+    mod witness "witness" {
         /// The address of a witness process.
         ADDRESS "address";
         /// The vote is a key in etcd.
-        ETCD "etcd", since 4;
+        ETCD "etcd";
         /// The vote is an object in a bucket.
-        S3 "s3", since 4;
+        S3 "s3";
     }
 
-    mod etcd "etcd" at ["witness/etcd"] {
+    mod etcd "etcd" {
         /// The client URLs of the members. Required.
         ENDPOINTS "endpoints";
         /// The key that holds the vote. The default contains the cluster's name.
@@ -146,7 +142,7 @@ keys! {
         CREDENTIALS_FILE "credentials_file": String = store_file();
     }
 
-    mod s3 "s3" at ["witness/s3"] {
+    mod s3 "s3" {
         /// The URL of the object. Required.
         URL "url";
         /// The region for which requests are signed.
@@ -157,13 +153,12 @@ keys! {
         CA_FILE "ca_file": String = store_file();
     }
 
-    mod tiebreak "tiebreak" at ["tiebreak"] {
+    mod tiebreak "tiebreak" {
         /// The address that must answer. Required.
         PING "ping";
     }
 
-    // `read/alerts.rs` applies `since` itself, together with the versions of the kinds in `on`.
-    mod alert "alerts" at [] {
+    mod alert "alerts" {
         /// A command line that gets each alert.
         COMMAND "command";
         /// A mail address.
@@ -175,14 +170,14 @@ keys! {
         /// `CRM_alert_recipient`, for the agents of Pacemaker.
         RECIPIENT "recipient": String = string("a text");
         /// The format of a web hook's body.
-        FORMAT "format": HookFormat = hook_format(), default HookFormat::default(), since 4;
+        FORMAT "format": HookFormat = hook_format(), default HookFormat::default();
         /// The HTTP headers of a web hook, or a file that holds them.
-        HEADERS "headers": HookHeaders = hook_headers(), default HookHeaders::default(), since 4;
+        HEADERS "headers": HookHeaders = hook_headers(), default HookHeaders::default();
         /// PagerDuty's integration key, or a file that holds it.
-        ROUTING_KEY "routing_key": String = string("a text"), since 4;
+        ROUTING_KEY "routing_key": String = string("a text");
     }
 
-    mod readiness "readiness" at ["readiness"] {
+    mod readiness "readiness" {
         /// The time between two rounds of checks.
         INTERVAL "interval": Span = duration_of_at_least(Span::secs(1)),
             default ReadinessConfig::default().interval;
@@ -190,7 +185,7 @@ keys! {
         NO_VALIDATE "no_validate";
     }
 
-    mod reboot "reboot" at ["reboot"] {
+    mod reboot "reboot" {
         /// A command that runs on each node before its reboot.
         UPDATE "update": String = filled("a command");
         /// The command that reboots a node. The default is `systemctl reboot`.
@@ -199,7 +194,7 @@ keys! {
         TIMEOUT "timeout": Span = positive_duration(), default RebootSettings::default().timeout;
     }
 
-    mod group "group" at ["groups/*"] for Group {
+    mod group "group" for Group {
         /// Nodes in order of preference.
         PREFER "prefer", list of NodeId, preview Behaviour(prefer, words), order 1;
         /// Whether the group runs only on those nodes.
@@ -209,12 +204,12 @@ keys! {
         FAILBACK "failback": Failback = choice(FAILBACKS), default Failback::Manual,
             preview Behaviour(failback, word(FAILBACKS)), order 5;
         /// How long that node must have been able to run the group.
-        FAILBACK_DELAY "failback_delay": Span = duration(), default Span::ZERO, since 4,
+        FAILBACK_DELAY "failback_delay": Span = duration(), default Span::ZERO,
             preview Behaviour(failback_delay, plain), order 16;
         /// Checks and services that must be healthy on the group's node.
-        NEEDS "needs", list of String, since 4, preview Behaviour(needs, words), order 14;
+        NEEDS "needs", list of String, preview Behaviour(needs, words), order 14;
         /// Whether the group stops when no node meets its needs.
-        ON_NEED_FAILURE "on_need_failure": bool = choice(STAY_OR_STOP), default false, since 4,
+        ON_NEED_FAILURE "on_need_failure": bool = choice(STAY_OR_STOP), default false,
             preview Behaviour(stops_on_need_failure, word(STAY_OR_STOP)), order 15;
         /// What the group does when its local disk has failed.
         ON_DISK_ERROR "on_disk_error": OnDiskError = choice(MOVE_OR_STAY), default OnDiskError::Move,
@@ -228,7 +223,7 @@ keys! {
         /// Groups that must run before it starts.
         STARTS_AFTER "starts_after", list of GroupId, preview Behaviour(starts_after, words), order 4;
         /// Groups without which it does not run: it starts after them, and stops before them.
-        REQUIRES "requires", list of GroupId, since 5, preview Behaviour(requires, words), order 17;
+        REQUIRES "requires", list of GroupId, preview Behaviour(requires, words), order 17;
         /// A service, and the role on whose node the group runs.
         FOLLOW "follow", preview Behaviour(follow, followed_role), order 13;
         /// The role to follow while no usable node has that one.
@@ -249,34 +244,34 @@ keys! {
         UNSAFE_FAILOVER "unsafe_failover": bool = boolean(), default false,
             preview Behaviour(unsafe_failover, plain), order 12;
         /// Whether DRBD is its fence, so that a takeover need not wait for the watchdog.
-        EARLY_TAKEOVER "early_takeover": bool = boolean(), default false, since 7,
+        EARLY_TAKEOVER "early_takeover": bool = boolean(), default false,
             preview Behaviour(early_takeover, plain), order 18;
         /// Files that must be identical on all nodes that could run the group.
-        SAME_FILES "same_files", since 4;
+        SAME_FILES "same_files";
         /// A hook that runs when all resources have started.
-        AFTER_START "after_start", since 3;
+        AFTER_START "after_start";
         /// A hook that runs before the first resource stops.
-        BEFORE_STOP "before_stop", since 3;
+        BEFORE_STOP "before_stop";
         /// The longest outage that `crm verify` accepts.
-        MAX_OUTAGE "max_outage": Span = positive_duration(), since 4;
+        MAX_OUTAGE "max_outage": Span = positive_duration();
         /// A hook for a node that becomes a standby.
-        ON_STANDBY "on_standby", since 4;
+        ON_STANDBY "on_standby";
         /// A hook for a node that can no longer take the group over.
-        ON_FAULT "on_fault", since 4;
+        ON_FAULT "on_fault";
         /// When the clients of the group's addresses get a TCP reset.
         RESET_CONNECTIONS "reset_connections": ResetConnections =
-            choice(&ResetConnections::ALL.map(|mode| (mode.as_str(), mode))), since 4;
+            choice(&ResetConnections::ALL.map(|mode| (mode.as_str(), mode)));
         /// How long requests in flight may take before a planned stop. New connections wait.
-        DRAIN "drain": Span = duration(), default Span::ZERO, since 6;
+        DRAIN "drain": Span = duration(), default Span::ZERO;
         /// A hook that asks the server to close its idle connections.
-        ON_DRAIN "on_drain", since 6;
+        ON_DRAIN "on_drain";
         /// How long the agents may prepare a planned move.
         PREPARE_TIMEOUT "prepare_timeout": Span = duration(),
-            default crm_core::model::PREPARE_TIMEOUT, since 6;
+            default crm_core::model::PREPARE_TIMEOUT;
     }
 
     // An agent cannot use these names for parameters. Its meta-data supply the missing defaults.
-    mod resource "resource" at ["groups/*/resources/*/*"] {
+    mod resource "resource" {
         /// The resource's name. The default is made from the agent's.
         NAME "name";
         /// How long each action may take.
@@ -298,7 +293,7 @@ keys! {
         PARAMS "params";
     }
 
-    mod timeouts "timeouts" at ["groups/*/resources/*/*/timeouts", "services/*/timeouts"] {
+    mod timeouts "timeouts" {
         /// A start that takes longer has failed.
         START "start": Span = positive_duration();
         /// A stop that takes longer has failed.
@@ -308,11 +303,11 @@ keys! {
     }
 
     // The other keys of a service are parameters of its agent.
-    mod service "service" at ["services/*"] {
+    mod service "service" {
         /// The agent. Required without `observe`.
         AGENT "agent";
         /// A command that reports the role.
-        OBSERVE "observe", since 3;
+        OBSERVE "observe";
         /// The nodes that have the service. An empty list means all.
         NODES "nodes", list of NodeId;
         /// What the cluster does with the service. The default depends on the agent.
@@ -322,13 +317,13 @@ keys! {
             ("everywhere", None),
         ]);
         /// The role that each printed word or exit code means.
-        ROLES "roles", since 3;
+        ROLES "roles";
         /// The consecutive checks needed to gain a role.
-        RISE "rise": u32 = check_count(), default 2, since 3;
+        RISE "rise": u32 = check_count(), default 2;
         /// The consecutive checks needed to lose a role.
-        FALL "fall": u32 = check_count(), default 2, since 3;
+        FALL "fall": u32 = check_count(), default 2;
         /// A hook that stops a second primary.
-        ON_STALE "on_stale", since 3;
+        ON_STALE "on_stale";
         /// How long each action may take.
         TIMEOUTS "timeouts";
         /// The time between two status checks. The default depends on the agent and the kind.
@@ -340,31 +335,31 @@ keys! {
         /// Whether commits wait for a standby.
         SYNC "sync": SyncMode =
             choice(&[SyncMode::On, SyncMode::Required, SyncMode::Off].map(|it| (it.as_str(), it))),
-            default SyncMode::default(), since 3;
+            default SyncMode::default();
         /// The nodes that should be the primary, best first.
-        PREFER "prefer", list of NodeId, since 4;
+        PREFER "prefer", list of NodeId;
         /// Whether the primary returns to a preferred node by itself.
         FAILBACK "failback": Failback = choice(FAILBACKS),
-            default RolePolicy::default().failback, since 4;
+            default RolePolicy::default().failback;
         /// How long that node must have been in sync.
         FAILBACK_DELAY "failback_delay": Span = duration(),
-            default RolePolicy::default().failback_delay, since 4;
+            default RolePolicy::default().failback_delay;
         /// For how many synchronous standbys a commit waits.
         WAIT_FOR "wait_for": WaitFor = choice(&[("all", WaitFor::All), ("one", WaitFor::One)]),
-            default WaitFor::default(), since 4;
+            default WaitFor::default();
         /// Standbys for which commits never wait.
-        ASYNCHRONOUS "asynchronous", list of NodeId, since 4;
+        ASYNCHRONOUS "asynchronous", list of NodeId;
         /// Nodes that never become the primary.
-        NEVER_PROMOTE "never_promote", list of NodeId, since 4;
+        NEVER_PROMOTE "never_promote", list of NodeId;
         /// Settings for the server on every node.
-        SETTINGS "settings", since 4;
+        SETTINGS "settings";
         /// Lines that replace pg_hba.conf on every node.
-        HBA "hba", since 4;
+        HBA "hba";
         /// Parameters of the agent that have a reserved name.
         PARAMS "params";
     }
 
-    mod observe "observe" at ["services/*/observe"] {
+    mod observe "observe" {
         /// The command that reports the role. Required.
         COMMAND "command";
         /// The user that runs it.
@@ -375,7 +370,7 @@ keys! {
         EVENTS "events";
     }
 
-    mod hook "hook" at ["groups/*/*", "services/*/on_stale"] {
+    mod hook "hook" {
         /// A command for the shell. Required.
         COMMAND "command";
         /// The user that runs it.
@@ -384,7 +379,7 @@ keys! {
         TIMEOUT "timeout": Span = positive_duration(), default Span::secs(30);
     }
 
-    mod check "check" at ["checks/*", "groups/*/resources/*/*/check", "services/*/check"] {
+    mod check "check" {
         /// A command that must succeed.
         COMMAND "command";
         /// The user that runs it.
@@ -415,7 +410,7 @@ keys! {
         FALL "fall": u32 = check_count(), default 3;
     }
 
-    mod witness_file "witness.yaml" at [] {
+    mod witness_file "witness.yaml" {
         /// The addresses to listen on. The default is all.
         LISTEN "listen";
         /// The UDP port, which is the same for all clusters.
@@ -424,51 +419,8 @@ keys! {
         CLUSTERS "clusters";
     }
 
-    mod witnessed "cluster of a witness" at [] {
+    mod witnessed "cluster of a witness" {
         /// The cluster's key file.
         AUTHKEYS "authkeys";
     }
 }
-
-/// Like [`VERSIONS`], for agents, their parameters, and keys that only the shape of their value
-/// distinguishes from a parameter.
-pub(crate) const AGENT_VERSIONS: &[(&[&str], &[(&str, u8)])] = &[
-    (&["groups/*/resources/*"], &[("pgsql", 3), ("promotable", 3)]),
-    (&["groups/*/resources/*/drbd", "groups/*/resources/*/drbd/params"], &[("disk_timeout", 6)]),
-    (
-        &["groups/*/resources/*/nfs", "groups/*/resources/*/nfs/params"],
-        &[("exports", 6), ("other_mounts", 6), ("address", 6), ("interface", 6), ("nfs3", 6)],
-    ),
-    (&["groups/*/resources/*/oracle", "groups/*/resources/*/oracle/params"], &[("end_backup", 4)]),
-    (
-        &["services/*", "services/*/params"],
-        &[
-            ("copy_command", 4),
-            ("copy_rate", 4),
-            ("keep_lost", 4),
-            ("waldir", 4),
-            ("db_password_file", 4),
-            ("events_interval", 4),
-            ("sslmode", 4),
-            ("sslrootcert", 4),
-            ("sslcrl", 4),
-            ("sslcert", 4),
-            ("sslkey", 4),
-        ],
-    ),
-    (
-        &[
-            "groups/*/resources/*/*",
-            "groups/*/resources/*/*/params",
-            "services/*",
-            "services/*/params",
-        ],
-        &[(crate::ocf_agents::INSTANCE, 5), (crate::ocf_agents::CHECK_LEVEL, 6)],
-    ),
-    // With a single value, `check` is a parameter of the agent.
-    (&["groups/*/resources/*/*", "services/*"], &[("check/*", 4)]),
-    // If the agent declares a parameter of this name, it is that parameter.
-    (&["groups/*/resources/*/*", "services/*"], &[("validate", 5)]),
-    // With the agent, because a device may have a parameter that is called `all`.
-    (&["fencing/*", "fencing/*/*"], &[("all/*/agent", 4)]),
-];

@@ -5,7 +5,6 @@ use super::section::Section;
 use crate::diagnostic::Findings;
 use crate::keys::{alert, top};
 use crate::yaml_tree::{Entry, Tree, Value};
-use crm_core::model::Newer;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -36,9 +35,6 @@ const KINDS: &[(&str, AlertKind)] = &[
     ("quorum-lost", AlertKind::QuorumLost),
     ("repaired", AlertKind::Repaired),
 ];
-
-/// The protocol version that came with `down` and `risk`.
-const PROBLEM_ALERTS_SINCE: u8 = 4;
 
 impl AlertKind {
     #[must_use]
@@ -218,9 +214,6 @@ impl Reader<'_> {
             return None;
         }
 
-        for (key, minor) in alert::SINCE.iter().filter(|(key, _)| section.entry(key).is_some()) {
-            self.alerts_need(key, *minor);
-        }
         let hook = self.hook_options(&section, way, matches!(to, AlertTo::Webhook(_)));
         let on = match section.entry(alert::ON) {
             Some(entry) => self.kinds(entry),
@@ -228,12 +221,6 @@ impl Reader<'_> {
             None => KINDS.iter().map(|(_, kind)| *kind).collect(),
         };
         Some(AlertSpec { to, on, recipient: self.given(&section, alert::RECIPIENT), hook })
-    }
-
-    fn alerts_need(&mut self, what: &str, minor: u8) {
-        if self.newer.as_ref().is_none_or(|newer| newer.minor <= minor) {
-            self.newer = Some(Newer { what: format!("alerts/{what}"), minor });
-        }
     }
 
     fn hook_options(&mut self, section: &Section<'_>, way: &Entry, is_hook: bool) -> Hook {
@@ -321,12 +308,7 @@ impl Reader<'_> {
         let mut kinds = Vec::new();
         for word in words {
             match AlertKind::named(&word) {
-                Some(kind) => {
-                    if matches!(kind, AlertKind::Down | AlertKind::Risk) {
-                        self.alerts_need(&format!("on/{kind}"), PROBLEM_ALERTS_SINCE);
-                    }
-                    kinds.push(kind);
-                }
+                Some(kind) => kinds.push(kind),
                 None => {
                     let expected = format!("some of `{}`", known.join("`, `"));
                     self.wrong(
@@ -368,18 +350,6 @@ mod tests {
                 && alerts("cluster: x").is_empty()
                 && alerts("[").is_empty()
         );
-    }
-
-    #[test]
-    fn what_earlier_releases_refuse_waits_for_all_nodes() {
-        let minor = |recipient: &str| {
-            let text = format!(
-                "cluster: x\nfencing: none\nnodes: {{a: {{links: [10.0.0.1]}}}}\nalerts: [{recipient}]\n"
-            );
-            crate::parse(&text).expect("valid").newer.map(|newer| newer.minor)
-        };
-        let recipients = ["mail: a@b", "{mail: a@b, on: down}", "{webhook: /u, format: slack}"];
-        assert_eq!(recipients.map(minor), [Some(3), Some(4), Some(4)]);
     }
 
     #[test]

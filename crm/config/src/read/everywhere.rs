@@ -6,7 +6,7 @@ use super::resource::Names;
 use super::section::Section;
 use crate::keys::{group, resource, service, top};
 use crate::yaml_tree::{Entry, Tree, Value};
-use crm_core::model::{Group, Newer, OnFail, Resource, RestartPolicy};
+use crm_core::model::{Group, OnFail, Resource, RestartPolicy};
 use crm_core::types::id::GroupId;
 use crm_metadata::ClaimKind;
 
@@ -31,8 +31,6 @@ const REFUSED: &[&str] = &[
     resource::NAME,
     resource::STATELESS,
 ];
-/// The protocol version that added this kind.
-const MINOR: u8 = 4;
 
 /// Whether an entry of `services` has this kind.
 pub(super) fn is_everywhere(entry: &Entry) -> bool {
@@ -53,7 +51,6 @@ impl Reader<'_> {
         let path = format!("services/{}", entry.key);
         self.places.note(path.as_str(), &entry.key_at);
         self.valid_name(&entry.key, &entry.key_at, "a service");
-        self.newer = Some(Newer { what: "kind: everywhere".to_owned(), minor: MINOR });
         let section = Section::open(&entry.value, format!("service `{}`", entry.key), self)?;
 
         let nodes = self.list(&section, &path, service::NODES);

@@ -5,17 +5,13 @@ use super::groups::service_group;
 use super::section::Section;
 use crate::descriptions::Descriptions;
 use crate::keys::{service, timeouts};
-use crm_core::model::{Cluster, Failback, Group, Newer, RolePolicy, Service, SyncMode};
+use crm_core::model::{Cluster, Failback, Group, RolePolicy, Service, SyncMode};
 use crm_core::types::time::Span;
 
 /// Time between two status checks. When a standby disappears, commits block until the next check notices it.
 const INTERVAL: Span = Span::secs(2);
 /// A start may have to recover from a crash, or to copy the whole database.
 const START: Span = Span::secs(3600);
-/// The protocol version from which an OCF agent can be managed.
-const OCF_MINOR: u8 = 5;
-/// The protocol version from which the built-in agents manage MariaDB and Redis.
-const BUILT_IN_MINOR: u8 = 8;
 
 /// The keys that tell the nodes of a managed service apart.
 pub(super) const POLICY_KEYS: &[&str] = &[
@@ -57,25 +53,6 @@ impl Reader<'_> {
         if !written.unwrap_or_default().iter().any(|it| it.key == timeouts::START.name) {
             service.timeouts.start = START;
         }
-    }
-}
-
-/// Earlier releases accept some of these services, but do not run them.
-pub(super) fn require_support_for_scores(cluster: &mut Cluster) {
-    let needed = cluster.managed().filter(|it| it.ranks_by_score).map(|service| {
-        let limits_lag = service.max_lag_bytes.is_some() || service.max_lag_age.is_some();
-        match service.is_ocf() {
-            true if limits_lag => {
-                (format!("a limit of lag for `{}`", service.agent), BUILT_IN_MINOR)
-            }
-            true => ("a managed OCF agent".to_owned(), OCF_MINOR),
-            false => (format!("a managed `{}`", service.agent), BUILT_IN_MINOR),
-        }
-    });
-    if let Some((what, minor)) = needed.max_by_key(|(_, minor)| *minor)
-        && cluster.newer.as_ref().is_none_or(|it| it.minor < minor)
-    {
-        cluster.newer = Some(Newer { what, minor });
     }
 }
 

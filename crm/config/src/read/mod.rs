@@ -7,7 +7,6 @@ mod everywhere;
 mod fencing;
 mod groups;
 mod hooks;
-mod key_versions;
 mod managed;
 mod nodes;
 mod observe;
@@ -34,7 +33,7 @@ use crate::descriptions::{Description, Descriptions};
 use crate::diagnostic::Findings;
 use crate::positions::Places;
 use crm_collections::SortedMap;
-use crm_core::model::{AgentRef, Newer, ResetConnections};
+use crm_core::model::{AgentRef, ResetConnections};
 use crm_core::types::id::GroupId;
 use std::rc::Rc;
 
@@ -42,8 +41,6 @@ use std::rc::Rc;
 pub(crate) struct Reader<'f> {
     pub(crate) findings: &'f mut Findings,
     pub(crate) places: Places,
-    /// A value that older programs refuse, under a key that they know.
-    newer: Option<Newer>,
     /// Collected while the groups are read.
     reset_connections: SortedMap<GroupId, ResetConnections>,
     planned: crm_core::model::PlannedWork,
@@ -56,7 +53,6 @@ impl<'f> Reader<'f> {
         Reader {
             findings,
             places: Places::default(),
-            newer: None,
             reset_connections: SortedMap::new(),
             planned: Default::default(),
             agents: None,

@@ -162,8 +162,8 @@ impl Reader<'_> {
             Some(("systemd", unit)) => Some((AgentClass::Systemd, unit)),
             Some(("lsb", script)) => Some((AgentClass::Lsb, script)),
             Some(("heartbeat", script)) => Some((AgentClass::Heartbeat, script)),
-            Some(("ocf", rest)) => self
-                .without_second_colon(rest)
+            // Pacemaker's tools print `ocf::heartbeat:IPaddr2`.
+            Some(("ocf", rest)) => (rest.strip_prefix(':').unwrap_or(rest))
                 .split_once(':')
                 .filter(|(provider, _)| is_valid_name(provider))
                 .map(|(provider, name)| (AgentClass::Ocf { provider: provider.to_owned() }, name)),

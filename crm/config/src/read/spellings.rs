@@ -18,15 +18,7 @@ impl Reader<'_> {
         if self.description(&own).is_some() {
             return None;
         }
-        self.findings.relaxed_spelling(&format!("{key}: {name}"));
         Some(format!("{key}:{name}"))
-    }
-
-    /// Takes what follows `ocf:`. Pacemaker's tools print `ocf::heartbeat:IPaddr2`.
-    pub(super) fn without_second_colon<'t>(&mut self, rest: &'t str) -> &'t str {
-        let Some(rest) = rest.strip_prefix(':') else { return rest };
-        self.findings.relaxed_spelling("ocf::");
-        rest
     }
 
     /// Replaces a dotted netmask with its prefix length, after an IPv4 address and in the parameter `prefix`.
@@ -48,7 +40,6 @@ impl Reader<'_> {
                 _ => None,
             };
             if let Some(replaced) = replaced {
-                self.findings.relaxed_spelling(value);
                 *value = replaced;
             }
         }

@@ -5,7 +5,7 @@ use super::section::Section;
 use crate::keys::{Key, heartbeat};
 use crate::rules::{DAEMON_RESTART, KEEPALIVE_MIN};
 use crate::yaml_tree::Entry;
-use crm_core::model::{Newer, Timing};
+use crm_core::model::Timing;
 use crm_core::types::time::Span;
 
 /// The default lease with a witness in a store. After the dead time it leaves room for a request
@@ -38,39 +38,30 @@ impl Reader<'_> {
             port: self.value(&section, heartbeat::PORT),
             ..Timing::default()
         };
-        self.derive(&section, &mut timing);
+        Self::derive(&section, &mut timing);
         timing
     }
 
     /// Derives the omitted times from the given ones, so that Heartbeat's `keepalive: 2` and
     /// `deadtime: 5` get a matching warntime and lease.
-    fn derive(&mut self, section: &Section<'_>, timing: &mut Timing) {
+    fn derive(section: &Section<'_>, timing: &mut Timing) {
         let free = |key: Key<Span>| section.entry(key.name).is_none();
 
-        // The first release derives fewer times, and refuses such a configuration.
-        let mut refused = false;
         if free(heartbeat::DEADTIME) {
             timing.deadtime = timing.deadtime.max(timing.keepalive * 4);
             if !free(heartbeat::WARNTIME) && timing.deadtime <= timing.warntime {
-                refused = true;
                 timing.deadtime = timing.warntime * 2;
             }
         }
         if free(heartbeat::KEEPALIVE) {
             let warned = (!free(heartbeat::WARNTIME)).then_some(timing.warntime);
-            refused |= warned.unwrap_or(timing.deadtime).min(timing.deadtime) <= timing.keepalive;
-            // Adjust the times only where earlier releases refused the text or warned, so that all
-            // other texts keep their meaning.
+            // Adjust the times only where they do not fit, so that stored texts keep their meaning.
             if timing.deadtime < timing.keepalive * 3
                 || warned.is_some_and(|span| span <= timing.keepalive)
             {
                 let shorter = warned.map_or(timing.deadtime, |span| timing.deadtime.min(span * 2));
                 timing.keepalive = Span::micros(shorter.as_micros() / 5).max(KEEPALIVE_MIN);
             }
-        }
-        if refused {
-            let key = if free(heartbeat::DEADTIME) { "warntime" } else { "deadtime" };
-            self.newer.get_or_insert(Newer { what: format!("heartbeat/{key}"), minor: 3 });
         }
 
         let fits = timing.keepalive < timing.warntime && timing.warntime < timing.deadtime;

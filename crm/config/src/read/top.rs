@@ -53,12 +53,6 @@ pub(crate) fn read_cluster(
         operators: reader.users(&top, top::OPERATORS),
         operate_only: reader.users(&top, top::OPERATE_ONLY),
         reset_connections: std::mem::take(&mut reader.reset_connections),
-        newer: reader
-            .newer
-            .take()
-            .into_iter()
-            .chain(super::key_versions::newest(tree))
-            .max_by_key(|newer| newer.minor),
         risks: Vec::new(),
         readiness: Default::default(),
         planned: Default::default(),
@@ -66,7 +60,6 @@ pub(crate) fn read_cluster(
     if !reader.places.has("heartbeat/tolerated_pause") {
         cluster.timing.tolerated_pause = crate::pauses::default_pause(&cluster);
     }
-    super::managed::require_support_for_scores(&mut cluster);
     cluster.readiness = reader.readiness(&top, &cluster.groups);
     cluster.planned = reader.planned_work(&top, &cluster.groups);
     Some((cluster, reader.places))

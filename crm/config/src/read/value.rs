@@ -64,8 +64,6 @@ impl Reader<'_> {
         let value = parse_boolean(text);
         if value.is_none() {
             self.wrong(&entry.value, &what, EXPECTED);
-        } else if !matches!(text, "true" | "false") {
-            self.findings.relaxed_spelling(text);
         }
         value
     }

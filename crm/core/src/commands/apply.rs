@@ -5,11 +5,9 @@ use super::stale_data::{
     data_dropped_in_maintenance, data_moved_in_maintenance, mark_left_behind, stale_copy_at_stake,
 };
 use crate::consensus::View;
-use crate::data::command::{Command, Outcome, refused};
-use crate::data::encoding;
-use crate::data::packet::MINOR_LOWEST;
+use crate::data::command::{Outcome, refused};
 use crate::data::record::{ConfigText, Record};
-use crate::model::{Cluster, Group, Newer, ResourceIndex, WITNESS};
+use crate::model::{Cluster, Group, ResourceIndex, WITNESS};
 use crate::placement::removed_resources;
 use crate::planning::edits::check_change;
 use crate::types::id::{Digest, GroupId, NodeId, ResourceId};
@@ -45,11 +43,6 @@ pub(super) fn apply(
             format!("this file is for cluster {}, not {}", parsed.name, cluster.name),
             "a cluster keeps its name",
         ));
-    }
-    if let Some(newer) = &parsed.newer
-        && let Some((node, shown)) = view.too_old_for_edit(&parsed)
-    {
-        return Err(too_new(newer, &node, shown));
     }
 
     if parsed.node(&view.env.id).is_none() {
@@ -205,46 +198,6 @@ fn has_company(view: View<'_>, record: &Record, cluster: &Cluster) -> bool {
                 || record.voters.contains_key(&node.id)
                 || view.members.versions().contains_key(&node.id))
     })
-}
-
-/// Refuses a configuration that some node is known to be too old for. An old coordinator would
-/// only report it as invalid.
-pub(super) fn is_surely_too_new(view: View<'_>, text: &str) -> Option<Outcome> {
-    let newer = view.env.parser.parse(text).ok()?.newer.clone()?;
-    let (node, shown) = view.too_old_for(newer.minor)?;
-    shown.is_some().then(|| too_new(&newer, &node, shown))
-}
-
-/// Refuses a command that needs a later protocol version than the coordinator's.
-pub(super) fn is_unknown_to(view: View<'_>, leader: &NodeId, command: &Command) -> Option<Outcome> {
-    let shown = *view.members.versions().get(leader)?;
-    let needs = encoding::needs(command).unwrap_or(MINOR_LOWEST);
-    (needs > shown).then(|| {
-        refused(
-            format!("node {leader} coordinates and is too old for this command"),
-            &format!("upgrade node {leader}, then ask again"),
-        )
-    })
-}
-
-fn too_new(newer: &Newer, node: &NodeId, shown: Option<u8>) -> Outcome {
-    let Newer { what, minor } = newer;
-    match shown {
-        Some(shown) => refused(
-            format!(
-                "node {node} is too old for `{what}`: it speaks version {shown} of the protocol, \
-                 and that needs version {minor}"
-            ),
-            &format!("upgrade node {node}, then apply again; or apply without `{what}`"),
-        ),
-        None => refused(
-            format!("node {node} has not been reachable yet, so it may be too old for `{what}`"),
-            &format!(
-                "start crmd on node {node} and apply again; or first apply a configuration \
-                 without that node"
-            ),
-        ),
-    }
 }
 
 fn refuse_to_cut_off(cut_off: &CutOff) -> Outcome {

@@ -1,7 +1,7 @@
 //! R49: `crm migrate` to a primary of an observed service says that its data are the right ones.
 
 use crate::consensus::View;
-use crate::data::primary_history::{PRIMARY_HISTORY_MINOR, STALE_PRIMARY, Standing};
+use crate::data::primary_history::{STALE_PRIMARY, Standing};
 use crate::data::record::Record;
 use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
@@ -40,7 +40,7 @@ impl ChosenPrimary {
 
         let counts = |node: &NodeId| next.standing(&service.id, node) != Some(Standing::Stale);
         let is_in_doubt = next.is_replaced(&service.id, to) || rivals.iter().any(counts);
-        let is_known = !next.primaries.is_empty() || view.all_understand(PRIMARY_HISTORY_MINOR);
+        let is_known = !next.primaries.is_empty() || view.all_upgraded();
         (is_known && is_in_doubt && claims(to)).then(|| ChosenPrimary {
             service: service.id.clone(),
             node: to.clone(),

@@ -2,17 +2,12 @@
 //! named, it also ends its migration.
 
 use super::Effect;
-use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::types::id::{GroupId, NodeId};
 
-/// The protocol version that added `Intents::forget`.
-const KNOWS_FORGET: u8 = 3;
-
 pub(crate) fn clear(
-    view: View<'_>,
     next: &mut Record,
     cluster: &Cluster,
     group: Option<&GroupId>,
@@ -35,19 +30,17 @@ pub(crate) fn clear(
     let changed = changed.filter(|id| !next.ledgers.contains_key(&id.as_str().into()));
     let outgoing = Vec::from_iter(changed.flat_map(|id| next.earlier_names(id)).cloned());
 
-    if view.all_understand(KNOWS_FORGET) {
-        let named = cluster.groups.iter().map(|spec| &spec.id);
-        let named = named.filter(|id| group.is_none_or(|wanted| wanted == *id));
-        let there = |id: &&GroupId| {
-            next.owner(id).is_some_and(|owner| node.is_none_or(|wanted| wanted == owner))
-        };
-        let owned: Vec<GroupId> = named.filter(there).cloned().collect();
-        next.intents.forget.extend(owned);
-        let services = cluster.everywhere.iter().map(|service| &service.id);
-        let services = services.filter(|id| group.is_none_or(|wanted| wanted == *id));
-        next.intents.forget.extend(services.cloned());
-        next.intents.forget.extend(outgoing.iter().cloned());
-    }
+    let named = cluster.groups.iter().map(|spec| &spec.id);
+    let named = named.filter(|id| group.is_none_or(|wanted| wanted == *id));
+    let there = |id: &&GroupId| {
+        next.owner(id).is_some_and(|owner| node.is_none_or(|wanted| wanted == owner))
+    };
+    let owned: Vec<GroupId> = named.filter(there).cloned().collect();
+    next.intents.forget.extend(owned);
+    let services = cluster.everywhere.iter().map(|service| &service.id);
+    let services = services.filter(|id| group.is_none_or(|wanted| wanted == *id));
+    next.intents.forget.extend(services.cloned());
+    next.intents.forget.extend(outgoing.iter().cloned());
 
     let and = group.and_then(|group| end_migration(next, cluster, group, node)).unwrap_or_default();
 

@@ -12,7 +12,6 @@ use super::stale_marks;
 use super::{Commands, Effect, has_device};
 use crate::consensus::View;
 use crate::data::command::{Command, Origin, Outcome, refused};
-use crate::data::config_change::CHANGES_MINOR;
 use crate::data::record::{Maintenance, Record};
 use crate::local_groups::LocalGroups;
 use crate::maintenance::MaintenanceTimer;
@@ -48,7 +47,7 @@ impl Commands {
 
         if let Command::LiftStaleMark { group, node, .. } = &command
             && next.is_stale(group, node)
-            && !stale_marks::may_confirm(view, local, next, group, origin.node(&view.env.id))
+            && !stale_marks::may_confirm(next, group, origin.node(&view.env.id))
         {
             let message = format!("the mark of {node} goes when the owner has checked the copy");
             return Some((origin, message));
@@ -64,7 +63,7 @@ impl Commands {
         };
 
         match carry_out(view, local, planner, maintenance, next, command, out) {
-            Ok(message) => Some((origin, note_interrupted(view, next, interrupted, message))),
+            Ok(message) => Some((origin, note_interrupted(next, interrupted, message))),
             Err(outcome) => {
                 self.answer(view, &origin, outcome, out);
                 None
@@ -200,16 +199,9 @@ pub(crate) fn carry_out(
                 "maintenance is over".to_owned()
             })
         }
-        Command::Maintain { group, on, lasts } => match view.too_old_for(CHANGES_MINOR) {
-            Some((old, _)) => Err(refused(
-                format!("node {old} may be too old for the maintenance of a single group"),
-                "upgrade crm there and start crmd, or use `crm maintenance on` for the whole \
-                 cluster",
-            )),
-            None => {
-                maintain(maintenance, next, &cluster, &group, on.then_some(Maintenance { lasts }))
-            }
-        },
+        Command::Maintain { group, on, lasts } => {
+            maintain(maintenance, next, &cluster, &group, on.then_some(Maintenance { lasts }))
+        }
         Command::Clear { group, node } => {
             // What the configuration has dropped can still have a failed stop.
             let is_known = |id: &GroupId| {
@@ -223,7 +215,7 @@ pub(crate) fn carry_out(
                 .filter(|id| next.groups_run_by(id) == 0)
                 .try_for_each(|id| known_node(&cluster, id))?;
 
-            Ok(clear(view, next, &cluster, group.as_ref(), node.as_ref(), out))
+            Ok(clear(next, &cluster, group.as_ref(), node.as_ref(), out))
         }
         Command::MarkStale { group, node, by, reason } => {
             known_group(&cluster, &group)?;
@@ -247,7 +239,7 @@ pub(crate) fn carry_out(
         }
         Command::RestartServers { group, steps, timeout } => {
             not_in_maintenance(next, &group, &format!("service {group} is not restarted now"))?;
-            begin_restart_run(view, next, &cluster, &group, steps, timeout)
+            begin_restart_run(next, &cluster, &group, steps, timeout)
         }
         Command::ConfirmDead { node } | Command::OverrideQuorum { node } => {
             // A node that was removed from the configuration may still own a group.
@@ -267,7 +259,7 @@ pub(crate) fn carry_out(
             node.iter().try_for_each(|it| known_node(&cluster, it))?;
             super::reboot::begin(view, planner, next, &cluster, node)
         }
-        Command::CancelReboot => Ok(super::reboot::cancel(view, next, out).to_owned()),
+        Command::CancelReboot => Ok(super::reboot::cancel(next, out).to_owned()),
         Command::StopCluster => {
             next.intents.cluster_stopped = true;
             Ok("every group is to stop; the cluster stays down until it is started".to_owned())

@@ -5,10 +5,9 @@
 //! intended.
 
 use super::Commands;
-use crate::consensus::View;
 use crate::data::command::{Command, Origin};
 use crate::data::packet::GroupPhase;
-use crate::data::record::{INTERRUPTED_MINOR, Record};
+use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
@@ -17,8 +16,6 @@ use crm_collections::SortedSet;
 
 /// The longest time that a maintenance waits for a step.
 pub const MAINTENANCE_WAIT: Span = Span::secs(20);
-/// A node of an earlier release waits only ten seconds for the answer to a command.
-const SHORT_WAIT: Span = Span::secs(8);
 /// A plan can end the wait without changing the record, and then no report follows.
 const LOOK_AGAIN: Span = Span::millis(250);
 
@@ -54,12 +51,12 @@ impl Commands {
         if !command.begins_maintenance() {
             return Some(SortedSet::new());
         }
-        let (view, now) = (progress.view, progress.view.env.now);
+        let now = progress.view.env.now;
         let known = self.held.extract_if(.., |held| held.origin == *origin).next();
         let mut held = known.unwrap_or_else(|| HeldMaintenance {
             origin: origin.clone(),
             command: command.clone(),
-            until: now + longest_wait(view, origin),
+            until: now + MAINTENANCE_WAIT,
             awaited: SortedSet::new(),
         });
 
@@ -108,17 +105,6 @@ fn scope(command: &Command) -> Option<Option<&GroupId>> {
     }
 }
 
-fn longest_wait(view: View<'_>, origin: &Origin) -> Span {
-    match origin {
-        Origin::Remote { node, .. }
-            if view.members.versions().get(node) < Some(&INTERRUPTED_MINOR) =>
-        {
-            SHORT_WAIT
-        }
-        _ => MAINTENANCE_WAIT,
-    }
-}
-
 /// Whether an earlier command for the same record may begin a step that no plan has shown yet.
 fn follows_a_change(progress: Progress<'_>, command: &Command) -> bool {
     let next = progress.record;
@@ -155,7 +141,6 @@ fn is_missing(progress: Progress<'_>, id: &GroupId) -> bool {
 
 /// Notes in the record what the new maintenance has interrupted, and adds it to the answer.
 pub(super) fn note_interrupted(
-    view: View<'_>,
     next: &mut Record,
     interrupted: SortedSet<GroupId>,
     message: String,
@@ -164,9 +149,7 @@ pub(super) fn note_interrupted(
         return message;
     }
     let names = Vec::from_iter(interrupted.iter().map(GroupId::as_str)).join(", ");
-    if view.all_understand(INTERRUPTED_MINOR) {
-        next.intents.interrupted.extend(interrupted);
-    }
+    next.intents.interrupted.extend(interrupted);
     format!(
         "{message}; but a start, stop or move has not been completed, so this may stay DOWN until \
          the maintenance ends: {names}"

@@ -27,7 +27,6 @@ use crate::local_groups::LocalGroups;
 use crate::outbox::Outbox;
 use crate::types::id::{Epoch, GroupId, Incarnation, NodeId, RequestId, ServiceId, Stamp};
 use crate::types::time::{Span, Time};
-use apply::{is_surely_too_new, is_unknown_to};
 use crm_collections::SortedMap;
 use maintenance_wait::{HeldMaintenance, MAINTENANCE_WAIT};
 use std::collections::VecDeque;
@@ -161,12 +160,6 @@ impl Commands {
             Command::SwitchOff { node } => Command::Fence { node },
             other => other,
         };
-        if let Command::Apply { text, .. } = &command
-            && let Some(refusal) = is_surely_too_new(view, text)
-        {
-            out.output(Output::Reply { request, outcome: refusal });
-            return;
-        }
 
         // The fencing of the coordinator has to wait for an election first.
         let timing = view.env.timing;
@@ -267,10 +260,6 @@ impl Commands {
         for ((leader, epoch), request, command) in forward {
             if fences(&command, &leader) && has_device(view, &leader) && view.can_replace_leader() {
                 out.push(Effect::ReplaceCoordinator);
-                continue;
-            }
-            if let Some(refusal) = is_unknown_to(view, &leader, &command) {
-                self.answer(view, &Origin::Local(request), refusal, out);
                 continue;
             }
             let (request, command) = (request.0, Box::new(command));

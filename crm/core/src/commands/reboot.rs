@@ -3,7 +3,6 @@
 use super::{Effect, refused};
 use crate::consensus::View;
 use crate::data::command::Outcome;
-use crate::data::planned_move::PLANNED_MINOR;
 use crate::data::reboot::{RebootRun, RebootStep};
 use crate::data::record::Record;
 use crate::model::Cluster;
@@ -27,9 +26,6 @@ pub(super) fn begin(
     }
     if let Some(node) = all().find(|it| !view.members.is_reachable(view.env, it)) {
         return Err(refused(format!("node {node} is not online"), "bring it back first"));
-    }
-    if let Some((node, _)) = view.too_old_for(PLANNED_MINOR) {
-        return Err(refused(format!("node {node} does not know `crm reboot`"), "upgrade it first"));
     }
     if intents.cluster_stopped {
         let why = "the cluster is stopped, so no group can be moved for a reboot";
@@ -64,9 +60,9 @@ pub(super) fn begin(
     Ok("the reboot has begun".to_owned())
 }
 
-pub(super) fn cancel(view: View<'_>, next: &mut Record, out: &mut Outbox<Effect>) -> &'static str {
+pub(super) fn cancel(next: &mut Record, out: &mut Outbox<Effect>) -> &'static str {
     let Some(mut run) = next.reboot.take_if(|it| !it.has_ended()) else {
-        dismiss(view, next);
+        dismiss(next);
         return "no reboot is under way";
     };
     // A node that is about to go down must not get groups, or count as redundancy.

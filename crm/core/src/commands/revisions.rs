@@ -4,7 +4,7 @@ use super::apply::apply;
 use crate::consensus::View;
 use crate::data::command::{Outcome, refused};
 use crate::data::record::{ConfigText, Record};
-use crate::data::revision::{ApplyOptions, Probation, REVISIONS_MINOR, Revision};
+use crate::data::revision::{ApplyOptions, Probation, Revision};
 use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Resource, ResourceIndex};
@@ -28,7 +28,7 @@ pub(super) fn apply_with_options(
     (text, base): (&str, Option<Digest>),
     options: ApplyOptions,
 ) -> Result<String, Outcome> {
-    check_options(view, next, &ConfigText::new(text), &options)?;
+    check_options(next, &ConfigText::new(text), &options)?;
     if options.revert_after.is_some()
         && let Ok(new) = view.env.parser.parse(text)
     {
@@ -41,7 +41,7 @@ pub(super) fn apply_with_options(
     let (previous, mut history) = (next.config.clone(), next.all_revisions());
     let message = apply(view, next, cluster, text, base)?;
     let is_changed = next.config.digest != previous.digest;
-    if !view.all_understand(REVISIONS_MINOR) || !(is_changed || options.force) {
+    if !is_changed && !options.force {
         return Ok(message);
     }
 
@@ -61,22 +61,7 @@ pub(super) fn apply_with_options(
     Ok(message)
 }
 
-fn check_options(
-    view: View<'_>,
-    record: &Record,
-    new: &ConfigText,
-    options: &ApplyOptions,
-) -> Result<(), Outcome> {
-    if let Some((node, _)) = view.too_old_for(REVISIONS_MINOR)
-        && (options.force || options.revert_after.is_some())
-    {
-        return Err(refused(
-            format!(
-                "node {node} may be too old for the options `--force` and `--revert-on-failure`"
-            ),
-            "upgrade crm there and start crmd, or apply without the option",
-        ));
-    }
+fn check_options(record: &Record, new: &ConfigText, options: &ApplyOptions) -> Result<(), Outcome> {
     if new.digest == record.config.digest {
         return Ok(());
     }

@@ -12,15 +12,6 @@ use crate::planning::failures::forget_failures;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
 
-/// The version of the protocol that knows ledgers.
-const MINOR: u8 = 3;
-/// The version in which a standby restarts on request.
-const KNOWS_RESTART: u8 = 4;
-/// The version that knows a ledger without a system identifier.
-const KNOWS_ADOPTION: u8 = 4;
-/// The version in which the coordinator restarts all servers in turn.
-const KNOWS_RESTART_RUNS: u8 = 7;
-
 /// R30: only new reports choose the primary of a stopped service.
 pub(super) fn check_copies_again(next: &mut Record) {
     next.ledgers.values_mut().for_each(|ledger| ledger.outdate_reports(next.stamp));
@@ -88,13 +79,6 @@ pub(super) fn change_service(
             Ok(format!("the data of service {id} on node {node} replace those of all other nodes"))
         }
         (ServiceStep::Restart, Some(ledger)) => {
-            if let Some((old, _)) = view.too_old_for(KNOWS_RESTART) {
-                let reason = format!("node {old} may be too old to restart a standby");
-                return Err(refused(
-                    reason,
-                    "make sure that crmd runs there, and upgrade it if it is older",
-                ));
-            }
             if ledger.primary == *node || !ledger.is_served() {
                 return Err(refused(
                     format!("node {node} is not the standby of a running primary of service {id}"),
@@ -159,20 +143,12 @@ pub(super) fn change_service(
 }
 
 pub(super) fn begin_restart_run(
-    view: View<'_>,
     next: &mut Record,
     cluster: &Cluster,
     id: &GroupId,
     steps: Vec<ServerRestart>,
     timeout: Span,
 ) -> Result<String, Outcome> {
-    if let Some((old, _)) = view.too_old_for(KNOWS_RESTART_RUNS) {
-        let reason = format!("node {old} may be too old to restart the servers in turn");
-        let hint = "make sure that crmd runs there, and upgrade it if it is older; or run this \
-            command on an older node";
-        return Err(refused(reason, hint));
-    }
-
     let refuse = |why: &str| {
         let hint = format!("see `crm service status {id}`");
         refused(format!("service {id} is not restarted: {why}"), &hint)
@@ -203,13 +179,6 @@ fn may_adopt(
     owner: Option<&NodeId>,
 ) -> Result<(), Outcome> {
     let id = &service.id;
-    if let Some((old, _)) = view.too_old_for(KNOWS_ADOPTION) {
-        let reason = format!("node {old} may be too old for this command");
-        return Err(refused(
-            reason,
-            "make sure that crmd runs there, and upgrade it if it is older",
-        ));
-    }
 
     let runs = |other: &&NodeId| {
         *other != node
@@ -240,13 +209,6 @@ fn first_ledger(
     node: &NodeId,
     copy: &CopyReport,
 ) -> Result<Ledger, Outcome> {
-    if let Some((old, _)) = view.too_old_for(MINOR) {
-        let reason = format!("node {old} may be too old for managed services");
-        return Err(refused(
-            reason,
-            "make sure that crmd runs there, and upgrade it if it is older",
-        ));
-    }
     let Some(system) = copy.system.as_ref().filter(|_| copy.data == Data::Primary) else {
         let reason = format!("expected the data of a primary on node {node}, found none");
         return Err(refused(reason, "run this on the node whose server takes writes"));

@@ -2,10 +2,9 @@
 
 use crate::consensus::View;
 use crate::data::command::{Outcome, refused};
-use crate::data::compat::status::mark_reason;
-use crate::data::data_report::OWNER_CONFIRMS_MINOR;
 use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
+use crate::data::stale_mark::mark_reason;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
 use crate::rules::Rule;
@@ -57,21 +56,8 @@ fn may_mark(next: &Record, group: &GroupId, node: &NodeId, by: &NodeId) -> Resul
 /// Whether the check by the node `by` proves that a copy of the group is current. The target of a
 /// resync cannot know: it is up to date before its source learns that, and if the link breaks in
 /// between, the owner writes on alone without calling the handler.
-pub(super) fn may_confirm(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &Record,
-    group: &GroupId,
-    by: &NodeId,
-) -> bool {
-    let owner = next.owner(group);
-    if !next.is_stale(group, by) && owner.is_none_or(|owner| owner == by) {
-        return true;
-    }
-
-    // An owner of an earlier release may never check, and the mark would block the upgrade.
-    let of_owner = owner.and_then(|owner| local.data_of(view, owner, group));
-    of_owner.is_none_or(|data| data.peers.is_empty()) && !view.all_understand(OWNER_CONFIRMS_MINOR)
+pub(super) fn may_confirm(next: &Record, group: &GroupId, by: &NodeId) -> bool {
+    !next.is_stale(group, by) && next.owner(group).is_none_or(|owner| owner == by)
 }
 
 /// A resync has ended. `seen` is the mark that the caller saw before it checked the copy.

@@ -157,7 +157,7 @@ impl Consensus {
         record.note_needs();
         let stamp = record.stamp;
         let fences_alike = self.record().is_some_and(|before| before.fences_like(&record));
-        if self.replace_record(env, members, record, out) {
+        if self.replace_record(env, record, out) {
             self.use_newest_config(env, out);
         }
         if self.authority.unreadable_config.is_some() {

@@ -2,7 +2,6 @@
 //! power-down, or hold nothing up (R40). These rules only delay a fencing. They prove nothing.
 
 use super::{Consensus, Effect, View};
-use crate::data::reboot::KEPT_RUN_MINOR;
 use crate::data::record::Record;
 use crate::env::Env;
 use crate::membership::Membership;
@@ -12,8 +11,6 @@ use crate::types::id::{NodeId, Stamp};
 use crate::types::time::{Span, Time};
 use crm_collections::{SortedMap, SortedSet};
 
-/// The first protocol version whose nodes wait in a tie by these rules.
-const WAITS_MINOR: u8 = 6;
 /// How much later than this one a server may be up when a site is powered on.
 const SLOWEST_BOOT: Span = Span::secs(600);
 /// How long the daemon may take to start once its machine has a network.
@@ -147,10 +144,10 @@ impl View<'_> {
         self.consensus.waits.listens_until.max(in_company.map(|since| since + pause))
     }
 
-    /// By how much all turns of a tie are postponed. A node of an earlier release would not wait.
+    /// By how much all turns of a tie are postponed.
     pub(super) fn pause_in_tie(self, missing: &SortedSet<NodeId>) -> Span {
         let pauses = missing.iter().map(|node| self.pause_of(node));
-        pauses.max().filter(|_| self.all_wait_alike()).unwrap_or_default()
+        pauses.max().unwrap_or_default()
     }
 
     /// The turns count from the first node that fell silent. In a larger cluster the last one gets
@@ -167,10 +164,6 @@ impl View<'_> {
             Some(peer.heard? + if all_have_left { SLOWEST_SHUTDOWN } else { self.pause_of(node) })
         });
         ends.max().map(|at| at + self.env.timing.keepalive * 2)
-    }
-
-    fn all_wait_alike(self) -> bool {
-        self.versions_of_members().values().all(|minor| *minor >= WAITS_MINOR)
     }
 
     /// How long to wait for the boot of a node from which this daemon has never received a
@@ -233,7 +226,6 @@ impl View<'_> {
             && record.grants.values().all(|grant| grant.owner != *node)
             && record.voters.len() <= 2
             && applied.cluster.nodes.len() == 2
-            && self.all_wait_alike()
     }
 
     /// Whether the node is idle because of `crm reboot`. Once its update has ended, such a node
@@ -283,7 +275,6 @@ impl View<'_> {
     /// R44: the update itself may have cut the link, so silence does not show that a peer is gone.
     fn stands_in_for(self, missing: &SortedSet<NodeId>) -> bool {
         !self.consensus.waits.own.is_out_of_service
-            && self.versions_of_members().values().all(|minor| *minor >= KEPT_RUN_MINOR)
             && missing.iter().all(|node| self.shows_by_an_address(node))
             && self.may_go_on_alone()
     }

@@ -70,7 +70,7 @@ impl Consensus {
         self.drop_asking();
 
         let stamp = record.stamp;
-        let new_config = self.replace_record(env, members, record, out);
+        let new_config = self.replace_record(env, record, out);
         let timing = if new_config { self.use_newest_config(env, out) } else { env.timing };
         out.push(Effect::ReviewGroups);
 

@@ -7,7 +7,7 @@ use super::stored_state::After;
 use super::{Consensus, Effect};
 use crate::data::output::Output;
 use crate::data::packet::Message;
-use crate::data::record::{LASTING_FAULTS_MINOR, Record};
+use crate::data::record::Record;
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::membership::Membership;
@@ -44,8 +44,7 @@ impl Consensus {
         }
     }
 
-    /// Writes why this node must not act, so that a restart does not erase it (H35, R27). Beside
-    /// a node of an earlier release nothing new is written, because a downgrade must stay possible.
+    /// Writes why this node must not act, so that a restart does not erase it (H35, R27).
     pub(crate) fn persist_faults(
         &mut self,
         env: &Env,
@@ -58,13 +57,9 @@ impl Consensus {
             return;
         }
 
-        let versions = self.view(env, members).versions_of_members();
-        let is_in_use = stored.fork.is_some() || stored.refused_for.is_some();
-        if is_in_use || versions.values().all(|minor| *minor >= LASTING_FAULTS_MINOR) {
-            self.store.newest.fork = fork.cloned();
-            self.store.newest.refused_for = refused_for;
-            self.persist(env, members, After::Nothing, out);
-        }
+        self.store.newest.fork = fork.cloned();
+        self.store.newest.refused_for = refused_for;
+        self.persist(env, members, After::Nothing, out);
     }
 
     /// Ends the oldest open write if `write` covers it. Call it until it returns false.
@@ -137,17 +132,12 @@ impl Consensus {
     pub(super) fn replace_record(
         &mut self,
         env: &Env,
-        members: &Membership,
         record: Record,
         out: &mut Outbox<Effect>,
     ) -> bool {
-        // Only a node that votes alone commits records that no other node has. Beside an older
-        // node, the state file must stay readable for that node's release.
+        // Only a node that votes alone commits records that no other node has.
         let before_shutdown = self.store.newest.before_shutdown_with(&env.id, &record);
-        self.store.newest.before_shutdown = before_shutdown.filter(|_| {
-            let versions = self.view(env, members).versions_of_members();
-            self.votes_alone(env) && versions.values().all(|minor| *minor >= LASTING_FAULTS_MINOR)
-        });
+        self.store.newest.before_shutdown = before_shutdown.filter(|_| self.votes_alone(env));
 
         let new_config = self.record().is_none_or(|own| own.config.digest != record.config.digest);
         out.push(Effect::RecordReplaced { needs: record.needs });

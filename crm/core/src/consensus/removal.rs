@@ -36,7 +36,7 @@ impl Consensus {
         }
 
         let stamp = record.stamp;
-        self.replace_record(env, members, record, out);
+        self.replace_record(env, record, out);
         self.use_newest_config(env, out);
         self.authority.committed_hint = Some((self.store.newest.epoch, stamp));
         self.persist(env, members, After::Learnt, out);

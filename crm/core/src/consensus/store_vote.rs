@@ -4,7 +4,6 @@ use super::quorum::{Weight, weigh};
 use super::{Consensus, Effect, View};
 use crate::data::packet::Message;
 use crate::data::record::Record;
-use crate::data::witness_store::STORE_REPORT_MINOR;
 use crate::env::Env;
 use crate::membership::Membership;
 use crate::model::WITNESS;
@@ -115,8 +114,7 @@ impl View<'_> {
         let is_here = |name: &NodeId| {
             *name == self.env.id || self.peers().get(name).is_some_and(|it| it.alive)
         };
-        (is_here(leaves) && is_here(stays) && self.all_understand(STORE_REPORT_MINOR))
-            .then(|| (leaves.clone(), stays.clone()))
+        (is_here(leaves) && is_here(stays)).then(|| (leaves.clone(), stays.clone()))
     }
 
     /// Whether that node could use the witness when it last tried.

@@ -65,8 +65,7 @@ pub enum Command {
     StopCluster,
     /// Allow groups to run again after `StopCluster` (R15).
     StartCluster,
-    /// Always refused. It keeps its place, because the first release numbers the commands by their
-    /// order.
+    /// Always refused. It keeps its place, because commands are encoded by their positions.
     Remove {
         node: NodeId,
     },

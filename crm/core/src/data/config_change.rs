@@ -8,14 +8,6 @@ use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The protocol version that knows these types, previews, and maintenance of single groups.
-pub const CHANGES_MINOR: u8 = 5;
-/// The protocol version that added [`Handover::is_mutual`] and [`Record::last_ran`].
-pub(crate) const EDIT_ORDER_MINOR: u8 = 7;
-/// The protocol version in which a group that awaits a handover checks its new definition and is
-/// repaired by its old one, and in which the coordinator ends a mutual wait.
-pub(crate) const WAITING_EDITS_MINOR: u8 = 9;
-
 /// The attribute of a role that was found by an earlier definition of an observed service. Its value
 /// says why the new definition fails, and is empty until that has been tried.
 pub const OUTDATED_ATTRIBUTE: &str = "outdated";
@@ -51,7 +43,7 @@ pub(crate) fn running_definition(group: &Group, state: &GroupReport, record: &Re
     let earlier = record.retired.get(&group.id).filter(|_| state.redefining);
     let mut definition = earlier.map_or(group, Arc::as_ref).clone();
     let Some(change) = &state.deferred else {
-        // The edit is under way, or the node has an earlier release.
+        // The edit is under way.
         definition.resources.truncate(state.extended_from.map_or(usize::MAX, |it| it as usize));
         return definition;
     };

@@ -4,13 +4,6 @@ use crate::types::id::{Epoch, NodeId, ResourceId};
 use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 
-/// The first protocol version with these reports.
-pub const DATA_REPORT_MINOR: u8 = 5;
-/// The first protocol version that knows the conditions and the results of a forced detach (R45).
-pub const DETACH_MINOR: u8 = 7;
-/// The first protocol version in which an owner checks the marked copies whatever its agent is.
-pub const OWNER_CONFIRMS_MINOR: u8 = 7;
-
 /// The results of one node's status checks of the replicated resources of one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]

@@ -4,7 +4,6 @@ pub mod address_probe;
 pub mod certificate;
 pub mod checks;
 pub mod command;
-pub mod compat;
 pub mod config_change;
 pub mod data_report;
 pub(crate) mod dropped_packets;

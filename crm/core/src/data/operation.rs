@@ -102,8 +102,6 @@ pub struct RoleOrder {
     pub urgent: bool,
     /// A primary that stops now is to start again with its own data.
     pub resumes: bool,
-    /// A node has shown a protocol version before 8.
-    pub has_older_nodes: bool,
     /// The request of an operator that this node take a new copy.
     pub renew: Option<Stamp>,
     /// The name under which each node's standby connects to the primary.
@@ -133,7 +131,6 @@ impl RoleOrder {
             ("JOINING", if self.joining { "yes" } else { "" }.to_owned()),
             ("URGENT", if self.urgent { "yes" } else { "" }.to_owned()),
             ("RESUMES", if self.resumes { "yes" } else { "" }.to_owned()),
-            ("OLDER_NODES", if self.has_older_nodes { "yes" } else { "" }.to_owned()),
             ("SETTINGS", settings.collect()),
             ("HBA", self.settings.hba.as_deref().unwrap_or_default().join("\n")),
             ("RENEW", self.renew.map(|stamp| stamp.to_string()).unwrap_or_default()),

@@ -19,10 +19,6 @@ use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
 
-/// Lowest and highest minor version this build speaks (see [`crate::data::encoding`]).
-pub const MINOR_LOWEST: u8 = 2;
-pub const MINOR_HIGHEST: u8 = 9;
-
 /// One addressed message. The wire layer adds and authenticates the sender, its incarnation and a
 /// counter that never repeats.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,7 +96,7 @@ pub enum Message {
     Forward {
         request: u64,
         command: Box<Command>,
-        /// The epoch of the coordinator that is meant. `None` before minor version 7.
+        /// The epoch of the coordinator that is meant.
         #[serde(default)]
         epoch: Option<Epoch>,
     },
@@ -138,7 +134,7 @@ pub enum Message {
     /// To the coordinator, with the number of the request. The shell repeats a lost one.
     PreviewWanted(Box<(u64, Scenario)>),
     PreviewReply(Box<(u64, Preview)>),
-    /// The users who own the data of the groups that the sender runs. Since minor version 6.
+    /// The users who own the data of the groups that the sender runs.
     DataOwners(crate::data::readiness::DataOwners),
     /// With the number of the request. The shell repeats a lost one.
     PrecheckWanted(Box<(u64, Precheck)>),
@@ -552,9 +548,4 @@ impl OtherCopy {
             _ => format!("the start waits until node {node} has stopped its copy"),
         }
     }
-}
-
-/// The highest version that this program and one that speaks up to `highest` have in common.
-pub(crate) fn common_minor(highest: u8) -> u8 {
-    highest.clamp(MINOR_LOWEST, MINOR_HIGHEST)
 }

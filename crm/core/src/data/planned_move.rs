@@ -6,9 +6,6 @@ use crate::types::time::Span;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The protocol version that knows planned moves and reboots.
-pub const PLANNED_MINOR: u8 = 6;
-
 /// The attribute in which the result of a drain counts the connections that are left.
 pub const CONNECTIONS_LEFT: &str = "connections";
 

@@ -5,9 +5,6 @@ use crate::types::id::{NodeId, ServiceId};
 use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
 
-/// The protocol version that added [`Record::primaries`].
-pub const PRIMARY_HISTORY_MINOR: u8 = 9;
-
 /// The role that placement sees in place of a stale node's claim to be the primary.
 pub const STALE_PRIMARY: &str = "stale-primary";
 

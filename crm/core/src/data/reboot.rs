@@ -7,9 +7,6 @@ use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The protocol version in which a run outlasts its end, and its standby is not an operator's.
-pub(crate) const KEPT_RUN_MINOR: u8 = 7;
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RebootRun {

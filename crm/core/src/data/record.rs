@@ -5,13 +5,13 @@
 use super::config_change::{Handover, Rollout};
 use super::encoding;
 use super::guard::Guard;
-use super::packet::{GroupPhase, MINOR_HIGHEST, MINOR_LOWEST};
+use super::packet::GroupPhase;
 use crate::data::planned_move::PlannedMove;
 use crate::data::primary_history::PrimaryHistory;
 use crate::data::reboot::RebootRun;
 use crate::data::replication::Ledger;
 use crate::data::revision::{Probation, Revision};
-use crate::model::{Cluster, Group, LeaseTimes, META_DATA_MINOR, WITNESS, split_committed};
+use crate::model::{Cluster, Group, LeaseTimes, WITNESS, split_committed};
 use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, GroupId, Incarnation, NodeId, ServiceId, Stamp, StoreId};
@@ -23,16 +23,6 @@ use std::sync::Arc;
 
 /// How many committed (stamp, digest) pairs a record remembers, to find forks (H35).
 pub const HISTORY_MAX: usize = 64;
-
-/// The protocol version that added [`Record::second_copies`], [`Stored::fork`] and
-/// [`Stored::refused_for`].
-pub(crate) const LASTING_FAULTS_MINOR: u8 = 7;
-
-/// The protocol version that added [`Intents::interrupted`].
-pub(crate) const INTERRUPTED_MINOR: u8 = 7;
-
-/// The protocol version that added [`Record::complete_copies`].
-pub(crate) const COMPLETE_COPIES_MINOR: u8 = 8;
 
 /// Voters, each bound to the store it votes with (H22).
 pub type Voters = SortedMap<NodeId, StoreId>;
@@ -55,7 +45,7 @@ pub struct Record {
     #[serde(rename = "bans")]
     pub stale_marks: SortedMap<GroupId, SortedMap<NodeId, String>>,
     pub grants: SortedMap<GroupId, Grant>,
-    /// Always empty. The encoding of the first release has this field.
+    /// Always empty. It keeps its place, because fields are encoded by their positions.
     pub roles: SortedMap<ServiceId, SortedMap<NodeId, RoleGrant>>,
     /// Daemon instances that reported an armed watchdog. Lease proofs apply only to these (H16).
     pub armed: SortedMap<NodeId, Armed>,
@@ -64,8 +54,7 @@ pub struct Record {
     pub retired: SortedMap<GroupId, Arc<Group>>,
     /// The last committed records, oldest first.
     pub history: VecDeque<(Stamp, u64)>,
-    /// The lowest protocol version that understands all of this record, or 0 if every version
-    /// does.
+    /// The lowest protocol version that understands all of this record. It may be stored as 0.
     #[serde(default)]
     pub needs: u8,
     /// Lets the nodes recognise a record that they gave the witness to keep. Their shells set it,
@@ -84,7 +73,7 @@ pub struct Record {
     /// The keys only tell the entries apart.
     #[serde(default)]
     pub handovers: SortedMap<String, Handover>,
-    /// Oldest first. An earlier release may drop them.
+    /// Oldest first.
     #[serde(default)]
     pub revisions: Vec<Revision>,
     #[serde(default)]
@@ -106,7 +95,7 @@ pub struct Record {
     /// For a replicated group without a grant: the nodes that shut down with every write (R48).
     #[serde(default)]
     pub complete_copies: SortedMap<GroupId, SortedSet<NodeId>>,
-    /// Of the observed services (R49). An earlier release may drop them.
+    /// Of the observed services (R49). A node that is not upgraded yet may drop them.
     #[serde(default)]
     pub primaries: SortedMap<ServiceId, PrimaryHistory>,
 }
@@ -288,6 +277,12 @@ impl Failures {
     pub fn is_blocked(&self) -> bool {
         self.count == 0 && !self.stop_failed
     }
+
+    /// The resource that failed last, and why. Both are stored as `RESOURCE: REASON`.
+    #[must_use]
+    pub fn last(&self) -> (&str, &str) {
+        self.reason.split_once(": ").unwrap_or(("its resources", &self.reason))
+    }
 }
 
 /// Permission to run a group (R11).
@@ -349,7 +344,6 @@ pub struct Stored {
     #[serde(default)]
     pub refused_for: Option<Incarnation>,
     /// Set if the record differs from this earlier one only by this node's own shutdown (H35).
-    /// Release 0.5.0 skips and drops this field, which can only cost a manual join.
     #[serde(default)]
     pub before_shutdown: Option<(Stamp, u64)>,
 }
@@ -549,14 +543,8 @@ pub(crate) fn bound_history(record: &mut Record) {
 impl Record {
     /// Notes which version it takes to understand this record.
     pub(crate) fn note_needs(&mut self) {
-        self.needs = 0;
-        let skippable = (std::mem::take(&mut self.revisions), std::mem::take(&mut self.primaries));
         // Every part of a record can be written.
-        let needs = encoding::needs(self).unwrap_or(MINOR_HIGHEST);
-        (self.revisions, self.primaries) = skippable;
-        let has_meta_data = !split_committed(&self.config.text).1.is_empty();
-        let needs = if has_meta_data { needs.max(META_DATA_MINOR) } else { needs };
-        self.needs = if needs > MINOR_LOWEST { needs } else { 0 };
+        self.needs = encoding::needs(self).unwrap_or(encoding::MINOR_HIGHEST);
     }
 }
 

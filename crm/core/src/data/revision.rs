@@ -6,8 +6,6 @@ use crate::types::time::Span;
 use crm_collections::SortedSet;
 use serde::{Deserialize, Serialize};
 
-/// The protocol version that knows these types.
-pub const REVISIONS_MINOR: u8 = 6;
 /// The history keeps the configuration in force, the 20 before it, and the last one with which all
 /// groups ran.
 const REVISIONS_MAX: usize = 22;

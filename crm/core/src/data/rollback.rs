@@ -4,9 +4,6 @@ use crate::types::id::{NodeId, StoreId};
 use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
 
-/// The first protocol version with these counters.
-pub const ROLLBACK_MINOR: u8 = 6;
-
 /// What a node keeps on its disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DiskCounters {

@@ -1,12 +1,14 @@
 //! The kinds of stale marks.
 //!
-//! The record stores a mark as text. Its kind is a code at the start of that text, so that every
-//! release can store it: a snapshot often takes a node back to an earlier release too.
+//! The record stores a mark as text. Its kind is a code at the start of that text. The text is
+//! part of the record's fingerprint, so its form must not change.
 
-use super::compat::status::{DOUBT_CODE, FULL_RESYNC_CODE, mark_text};
 use super::record::Record;
 use crate::model::{Cluster, Group};
 use crate::types::id::{GroupId, NodeId};
+
+const FULL_RESYNC_CODE: &str = "[full-resync] ";
+const DOUBT_CODE: &str = "[in-doubt] ";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MarkKind {
@@ -32,6 +34,13 @@ impl MarkKind {
     }
 }
 
+/// The reason of a stored mark, without its code and stamp.
+#[must_use]
+pub fn mark_reason(mark: &str) -> &str {
+    let mark = mark.trim_start_matches(FULL_RESYNC_CODE).trim_start_matches(DOUBT_CODE);
+    mark.rsplit_once(" (record ").map_or(mark, |(reason, _)| reason)
+}
+
 impl Record {
     #[must_use]
     pub fn needs_full_resync(&self, group: &GroupId, node: &NodeId) -> bool {
@@ -50,7 +59,7 @@ impl Record {
     /// Replaces any earlier mark. The stamp distinguishes it from one with the same reason.
     pub(crate) fn mark(&mut self, group: &GroupId, node: &NodeId, kind: MarkKind, reason: &str) {
         let reason = reason.trim_start_matches(FULL_RESYNC_CODE).trim_start_matches(DOUBT_CODE);
-        let text = mark_text(reason, self.stamp);
+        let text = format!("{reason} (record {})", self.stamp);
         let mark = match kind {
             MarkKind::Behind => text,
             MarkKind::NeedsFullResync => format!("{FULL_RESYNC_CODE}{text}"),

@@ -6,23 +6,16 @@
 
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
-use crate::data::packet::{GroupPhase, Message, OtherCopy};
+use crate::data::packet::{GroupPhase, OtherCopy};
 use crate::data::record::SecondCopy;
 use crate::data::status::event::EventData;
-use crate::data::status::{NodeState, Status};
 use crate::env::Env;
 use crate::membership::peer::Peer;
 use crate::outbox::Outbox;
 use crate::rules::Rule;
-use crate::types::id::{GroupId, NodeId, RequestId, Stamp};
+use crate::types::id::{GroupId, NodeId, Stamp};
 use crate::types::time::Time;
 use crm_collections::SortedMap;
-
-/// The first protocol version in which a coordinator's heartbeat lists the other copies.
-const LISTED_SINCE: u8 = 4;
-/// Marks the status request that replaces that list. Operators' requests count up from zero, and
-/// those of a leaving node count down from the maximum.
-pub(crate) const COPIES_REQUEST: RequestId = RequestId(1 << 62);
 
 pub(crate) type OtherCopies = SortedMap<GroupId, OtherCopy>;
 
@@ -129,61 +122,16 @@ impl LocalGroups {
     }
 
     /// A follower takes the list from its coordinator's newest heartbeat.
-    pub(crate) fn on_copies_listed(
-        &mut self,
-        view: View<'_>,
-        coordinator: &NodeId,
-        copies: &OtherCopies,
-        out: &mut Outbox<Effect>,
-    ) {
-        if lists_copies(view, coordinator) && self.note_copies(copies.clone(), out) {
+    pub(crate) fn on_copies_listed(&mut self, copies: &OtherCopies, out: &mut Outbox<Effect>) {
+        if self.note_copies(copies.clone(), out) {
             self.reconsider();
         }
     }
 
-    /// Runs with every heartbeat. The wait for a report can end by time alone, and the coordinator
-    /// of an older release has to be asked for its status.
-    pub(super) fn recheck_copies(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
-        if self.other_copies.as_ref().is_some_and(SortedMap::is_empty) || view.env.is_witness() {
-            return;
-        }
-        if view.coordinating().is_some() {
-            self.reconsider();
-        } else if let Some(leader) = view.live_leader().map(|leader| leader.node.clone())
-            && !lists_copies(view, &leader)
-        {
-            out.send(&leader, Message::StatusWanted { request: COPIES_REQUEST.0 });
-        }
-    }
-
-    /// Derives the list from the status of a coordinator that runs an older release.
-    pub(crate) fn on_copies_status(
-        &mut self,
-        view: View<'_>,
-        status: &Status,
-        out: &mut Outbox<Effect>,
-    ) {
-        if !status.complete || view.coordinating().is_some() {
-            return;
-        }
-        let is_early = view.env.now.since(view.env.started) < view.env.timing.initdead;
-        let reachable = status.nodes.iter().filter(|node| {
-            node.id != view.env.id && matches!(node.state, NodeState::Online | NodeState::Joining)
-        });
-
-        let owned = status.groups.iter().filter(|group| group.owner.as_ref() == Some(&view.env.id));
-        let copies = owned.filter_map(|group| {
-            let copies = reachable.clone().filter_map(|node| {
-                // A node reports as soon as it has applied a record of the coordinator's epoch.
-                let has_reported = node.applied.is_some_and(|stamp| stamp.epoch == status.epoch);
-                let awaited = (is_early && !has_reported).then_some(GroupPhase::Unknown);
-                let phase = group.elsewhere.get(&node.id).copied().or(awaited)?;
-                Some(OtherCopy { node: node.id.clone(), phase })
-            });
-            Some((group.id.clone(), copies.min_by_key(|copy| !copy.is_known())?))
-        });
-
-        if self.note_copies(copies.collect(), out) {
+    /// Runs with every heartbeat, because the wait for a report can end by time alone.
+    pub(super) fn recheck_copies(&mut self, view: View<'_>) {
+        let has_none = self.other_copies.as_ref().is_some_and(SortedMap::is_empty);
+        if !has_none && view.coordinating().is_some() {
             self.reconsider();
         }
     }
@@ -216,8 +164,4 @@ impl LocalGroups {
         };
         waits && Rule::StartAwaitsReports.holds()
     }
-}
-
-fn lists_copies(view: View<'_>, coordinator: &NodeId) -> bool {
-    view.members.versions().get(coordinator).is_some_and(|minor| *minor >= LISTED_SINCE)
 }

@@ -234,7 +234,6 @@ impl LocalGroups {
             .filter_map(|node| view.peers().get(node));
         let reachable = peers.filter(|peer| peer.alive);
         let orders = Orders {
-            has_older_nodes: view.too_old_for(8).is_some_and(|(_, shown)| shown.is_some()),
             peer_progress: reachable
                 .map(|peer| peer.heartbeat.as_ref()?.progress.get(id))
                 .collect(),

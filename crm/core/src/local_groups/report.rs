@@ -71,7 +71,7 @@ impl LocalGroups {
     }
 
     pub(crate) fn resend_report(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
-        self.recheck_copies(view, out);
+        self.recheck_copies(view);
         let lacks =
             view.live_leader().is_some_and(|leader| leader.report_seen < self.report.number);
         if lacks {

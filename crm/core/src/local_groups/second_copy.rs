@@ -9,9 +9,6 @@ use crate::model::WITNESS;
 use crate::outbox::Outbox;
 use crate::types::id::{GroupId, NodeId, ResourceId};
 
-/// The first protocol version with [`Message::CopyStopped`].
-const COPY_STOPPED_SINCE: u8 = 4;
-
 impl LocalGroups {
     /// Whether a readiness check has found a copy that the node does not stop.
     pub(crate) fn has_found_a_copy(&self, view: View<'_>, node: &NodeId, id: &GroupId) -> bool {
@@ -72,10 +69,8 @@ impl LocalGroups {
                 Some(_) => node.as_str() != WITNESS,
                 None => applied.is_some_and(|it| it.record.owner(group) == Some(node)),
             };
-            for (node, version) in view.members.versions() {
-                if *node != view.env.id && *version >= COPY_STOPPED_SINCE && may_own(node) {
-                    out.send(node, Message::CopyStopped(group.clone()));
-                }
+            for node in view.peers().keys().filter(|node| may_own(node)) {
+                out.send(node, Message::CopyStopped(group.clone()));
             }
         }
     }

@@ -12,7 +12,7 @@ const OTHERS_MAX: usize = 4;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Instances {
-    /// The lock that the admitted instance holds. Earlier releases do not report one.
+    /// The lock that the admitted instance holds.
     pub(crate) lock: Option<LockId>,
     /// When the admitted instance last sent a packet, whether or not it receives this node's.
     pub(crate) last_packet: Option<Time>,

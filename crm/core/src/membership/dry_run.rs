@@ -2,7 +2,8 @@
 
 use super::Membership;
 use super::peer::{Peer, Proof, ProofBy};
-use crate::data::packet::{MINOR_HIGHEST, Report};
+use crate::data::encoding::MINOR_HIGHEST;
+use crate::data::packet::Report;
 use crate::env::Env;
 use crate::types::id::NodeId;
 

@@ -116,11 +116,8 @@ impl Membership {
             return;
         }
         let is_duplicate = peer.instances.other(incarnation).is_some_and(|other| other.duplicate);
-        let understands = packet.minor_highest >= NAME_IN_USE_SINCE;
         let message = match peer.session.live() {
-            Some(by) if is_duplicate && understands && !env.is_witness() => {
-                Message::NameInUse { by }
-            }
+            Some(by) if is_duplicate && !env.is_witness() => Message::NameInUse { by },
             _ => Message::Hello,
         };
         self.send_answer(name, incarnation, packet, message, out);
@@ -241,9 +238,6 @@ impl Membership {
 
 /// The repeats end, because each one interrupts the original's heartbeats for a moment.
 const ANNOUNCEMENT_REPEATS: u64 = 5;
-
-/// The protocol version that added [`Message::NameInUse`].
-const NAME_IN_USE_SINCE: u8 = 4;
 
 /// Whether this node or another has sent a committed record to the admitted instance.
 fn is_in_service(peer: &Peer) -> bool {

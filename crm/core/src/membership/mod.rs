@@ -16,7 +16,8 @@ mod session;
 mod unknown_nodes;
 
 use crate::data::dropped_packets::DroppedPackets;
-use crate::data::packet::{MINOR_LOWEST, Report};
+use crate::data::encoding::MINOR_LOWEST;
+use crate::data::packet::Report;
 use crate::data::record::Record;
 use crate::env::Env;
 use crate::model::{NodeSpec, WITNESS};

@@ -3,8 +3,9 @@
 use super::peer::Peer;
 use super::session::PacketVerdict;
 use super::{Effect, Membership};
+use crate::data::encoding::MINOR_HIGHEST;
 use crate::data::output::Destination;
-use crate::data::packet::{MINOR_HIGHEST, Message, Packet};
+use crate::data::packet::{Message, Packet};
 use crate::data::record::Record;
 use crate::data::status::event::EventData;
 use crate::env::Env;

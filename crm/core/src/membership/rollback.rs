@@ -7,7 +7,7 @@ use super::{Effect, Membership};
 use crate::data::output::Output;
 use crate::data::packet::{Heartbeat, Packet};
 use crate::data::record::Record;
-use crate::data::rollback::{CounterReport, DataHistory, DiskCounters, ROLLBACK_MINOR};
+use crate::data::rollback::{CounterReport, DataHistory, DiskCounters};
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::model::WITNESS;
@@ -170,12 +170,8 @@ impl Membership {
 
         // A clone's counter shows nothing about the original's disk (R27).
         let peer = self.peers.get(node).filter(|it| it.alive && !self.is_contested(env, node));
-        let Some((peer, beat)) = peer.and_then(|it| Some((it, it.heartbeat.as_ref()?))) else {
-            return false;
-        };
-        let Some(report) = &beat.counters else {
-            return peer.rolled_back && self.versions.get(node) < Some(&ROLLBACK_MINOR);
-        };
+        let Some(beat) = peer.and_then(|it| it.heartbeat.as_ref()) else { return false };
+        let Some(report) = &beat.counters else { return false };
         let highest = own.counters.as_ref().and_then(|it| it.peers.get(node)?.get(&beat.store));
         report.went_back || highest.is_some_and(|highest| report.own < *highest)
     }

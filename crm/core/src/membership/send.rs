@@ -1,8 +1,9 @@
 //! Puts messages into numbered packets, in the protocol version that each peer understands.
 
 use super::{Effect, Membership};
+use crate::data::encoding::{MINOR_HIGHEST, MINOR_UNTAGGED, common_minor};
 use crate::data::output::{Destination, Output};
-use crate::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet, common_minor};
+use crate::data::packet::{Message, Packet};
 use crate::outbox::Outbox;
 use crate::types::id::{Incarnation, NodeId, StoreId};
 
@@ -55,7 +56,8 @@ impl Membership {
         out: &mut Outbox<Effect>,
     ) {
         // Every version understands a Hello, even if the record in force needs a newer version.
-        let minor_lowest = if message == Message::Hello { MINOR_LOWEST } else { self.minor_lowest };
+        let minor_lowest =
+            if message == Message::Hello { MINOR_UNTAGGED } else { self.minor_lowest };
         let Some(peer) = self.peers.get(to).filter(|_| !self.is_memory_reverted()) else { return };
 
         let number = self.next_number;
@@ -88,20 +90,20 @@ impl Membership {
                 number: 0,
                 echo: None,
                 seen: 0,
-                minor_lowest: MINOR_LOWEST,
+                minor_lowest: MINOR_UNTAGGED,
                 minor_highest: MINOR_HIGHEST,
                 message: Message::Join { store },
                 lock: None,
                 refused: false,
             }),
-            minor: MINOR_LOWEST,
+            minor: MINOR_UNTAGGED,
         });
     }
 
-    /// The version for a packet to that instance of a peer: the lowest, if it is not live yet.
+    /// The version for a packet to that instance of a peer: untagged, if it is not live yet.
     fn minor_to(&self, to: &NodeId, run: Option<Incarnation>) -> u8 {
         let live = self.peers.get(to).and_then(|peer| peer.session.live());
         let shown = self.versions.get(to).filter(|_| run.is_some() && live == run);
-        shown.map_or(MINOR_LOWEST, |shown| common_minor(*shown))
+        shown.map_or(MINOR_UNTAGGED, |shown| common_minor(*shown))
     }
 }

@@ -20,8 +20,9 @@
 //! packet that it answers, so the node drops the answer to a replayed packet.
 
 use super::{Effect, Membership};
+use crate::data::encoding::{MINOR_HIGHEST, MINOR_UNTAGGED, common_minor};
 use crate::data::output::{Destination, Output};
-use crate::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet, common_minor};
+use crate::data::packet::{Message, Packet};
 use crate::data::record::Record;
 use crate::data::status::Warning;
 use crate::env::Env;
@@ -131,7 +132,7 @@ impl Membership {
             number,
             echo: Some(incarnation),
             seen: packet.number,
-            minor_lowest: MINOR_LOWEST,
+            minor_lowest: MINOR_UNTAGGED,
             minor_highest: MINOR_HIGHEST,
             message,
             lock: None,

@@ -2,13 +2,9 @@
 //! agents.
 //!
 //! Both parts form one string, so that one digest covers them and they always travel together. A
-//! NUL separates them. YAML forbids that character, so no valid `cluster.yaml` contains it, and an
-//! earlier release refuses the string instead of reading it without the meta-data.
+//! NUL separates them. YAML forbids that character, so no valid `cluster.yaml` contains it.
 
 const SEPARATOR: char = '\0';
-
-/// The protocol version that every node must speak before meta-data are committed.
-pub const META_DATA_MINOR: u8 = 4;
 
 /// Returns the operator's text and the encoded meta-data, which may be empty.
 #[must_use]

@@ -22,7 +22,7 @@ mod timing;
 mod witness_store;
 
 pub use check::{Check, HttpProbe, NamedCheck, Probe};
-pub use committed_text::{META_DATA_MINOR, join_committed, split_committed};
+pub use committed_text::{join_committed, split_committed};
 pub use group::{Failback, Follow, Group, OnDiskError, RestartPolicy, StandbyHooks};
 pub use planned_work::{Drain, PREPARE_TIMEOUT, PlannedWork, RebootSettings};
 pub use readiness::ReadinessConfig;
@@ -88,9 +88,6 @@ pub struct Cluster {
     /// exchange.
     #[serde(default)]
     pub reset_connections: SortedMap<GroupId, ResetConnections>,
-    /// The parts of the text that the first release does not know.
-    #[serde(default)]
-    pub newer: Option<Newer>,
     /// What is unsafe in the text but does not stop it from being in force.
     #[serde(default)]
     pub risks: Vec<ConfigRisk>,
@@ -110,15 +107,6 @@ pub struct ConfigRisk {
     pub why: String,
     /// What to change.
     pub help: String,
-}
-
-/// Something in a configuration that only newer programs know.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Newer {
-    /// The key and its place.
-    pub what: String,
-    /// The version of the protocol that came with it.
-    pub minor: u8,
 }
 
 /// A machine.

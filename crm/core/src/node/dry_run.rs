@@ -5,7 +5,6 @@ use super::Node;
 use crate::commands::execute::carry_out;
 use crate::commands::maintenance_wait::awaited_by;
 use crate::data::command::{Command, Outcome, refused};
-use crate::data::config_change::CHANGES_MINOR;
 use crate::data::output::Output;
 use crate::data::packet::Message;
 use crate::data::preview::{Preview, Scenario};
@@ -206,12 +205,9 @@ impl Node {
                 let scenario = Box::new(scenario);
                 return self.outputs.push_back(Output::DryRun { from, request, scenario });
             }
-            Some(leader) if view.members.versions().get(&leader) >= Some(&CHANGES_MINOR) => {
+            Some(leader) => {
                 return self.send(&leader, Message::PreviewWanted(Box::new((request.0, scenario))));
             }
-            Some(leader) => Outcome::Unknown {
-                reason: format!("node {leader} coordinates, and has to be upgraded for that"),
-            },
             None => self.no_coordinator(),
         };
         self.answer_preview(&from, request, Box::new(Preview::refused(refusal)));

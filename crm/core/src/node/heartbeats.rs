@@ -152,9 +152,7 @@ impl Node {
         }
 
         if news.newer {
-            self.run(|node, out| {
-                node.local.on_copies_listed(node.base.view(), from, &leading.other_copies, out)
-            });
+            self.run(|node, out| node.local.on_copies_listed(&leading.other_copies, out));
             self.run(|node, out| node.local.reprobe(&leading.reprobe, out));
             self.local.check_data(&self.base.env, &leading.check_data);
             self.local.set_successors(&leading.successors);

@@ -4,7 +4,6 @@ use super::Node;
 use crate::data::output::Output;
 use crate::data::packet::{Message, Packet, Report};
 use crate::data::status::Status;
-use crate::local_groups::other_copies::COPIES_REQUEST;
 use crate::membership::receive::Sender;
 use crate::types::id::{Incarnation, LinkId, NodeId, RequestId};
 
@@ -240,9 +239,7 @@ impl Node {
     }
 
     fn on_status_reply(&mut self, request: RequestId, status: Status) {
-        if request == COPIES_REQUEST {
-            self.run(|node, out| node.local.on_copies_status(node.base.view(), &status, out));
-        } else if self.commands.take_status_request(request) {
+        if self.commands.take_status_request(request) {
             let status = Box::new(self.snapshot().merge_local(status));
             self.outputs.push_back(Output::Status { request, status });
         }

@@ -80,6 +80,12 @@ impl Node {
         self.base.members.announcement_round(&self.base.env, self.base.view().applied().is_some())
     }
 
+    /// The peers that have been heard at some time, also by an earlier daemon instance.
+    pub fn known_peers(&self) -> impl Iterator<Item = &NodeId> {
+        let members = &self.base.members;
+        members.peers().keys().filter(|node| members.versions().contains_key(*node))
+    }
+
     /// The highest version that each other node has shown. A shell keeps it over restarts, for
     /// nodes that are down then.
     #[must_use]
@@ -97,21 +103,6 @@ impl Node {
     /// Without this call the node keeps no counters.
     pub fn recall_counters(&mut self, counters: DiskCounters) {
         self.base.members.restore_counters(counters);
-    }
-
-    /// Whether every node of the cluster, with its witness, understands that version: a newer field
-    /// of the record is left at its default until then. It stays so while the record holds
-    /// anything of that version.
-    #[must_use]
-    pub fn all_understand(&self, minor: u8) -> bool {
-        self.base.view().all_understand(minor)
-    }
-
-    /// The first node that does not understand that version or has not shown it yet, with the
-    /// version that it has shown.
-    #[must_use]
-    pub fn too_old_for(&self, minor: u8) -> Option<(NodeId, Option<u8>)> {
-        self.base.view().too_old_for(minor)
     }
 
     /// The check that has been due for longest, of those that the shell can begin now. It stays

@@ -115,7 +115,6 @@ pub fn apply_holds<'a>(
 
 /// Applies a hold that concerns only this group. For a held move, returns the reason instead.
 fn hold_one(choice: &mut Choice, hold: Hold) -> Option<Reasons> {
-    // Earlier releases know these reasons only as text.
     let reason = |text: String| Reason::Other { text };
     match hold {
         Hold::Move(cause) => return Some(Reasons(vec![reason(cause.to_string())])),

@@ -3,8 +3,8 @@
 use super::facts::{Facts, Hold};
 use super::index::{GroupIndex, NodeIndex};
 use super::situation::NodeSituation;
-use crate::data::compat::status::mark_reason;
 use crate::data::readiness::ReadinessFault;
+use crate::data::stale_mark::mark_reason;
 use crate::data::status::{Exclusion, NeedState, Obstacle, UnmetNeed};
 
 impl Obstacle {

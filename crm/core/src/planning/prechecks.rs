@@ -3,7 +3,6 @@
 use super::effect::Effect;
 use super::requests::{Question, Requests};
 use super::scene::Scene;
-use crate::data::readiness::PRECHECK_MINOR;
 use crate::outbox::Outbox;
 use crate::placement::Objection;
 use crate::types::id::{Epoch, NodeId};
@@ -58,6 +57,5 @@ impl Prechecks {
 }
 
 fn makes_prechecks(scene: Scene<'_>, node: &NodeId) -> bool {
-    scene.view.members.versions().get(node).is_none_or(|minor| *minor >= PRECHECK_MINOR)
-        && scene.last_report(node).is_some_and(|report| report.readiness.is_some())
+    scene.last_report(node).is_some_and(|report| report.readiness.is_some())
 }

@@ -57,17 +57,9 @@ impl ReadinessChecks {
         groups.collect()
     }
 
-    /// Adds this node's own findings to the coordinator's status. A coordinator of an older release
-    /// passes on no results, which must not look as if all nodes were ready.
+    /// Adds this node's own findings to the coordinator's status.
     pub(crate) fn merge_readiness(&self, env: &Env, status: &mut Status) {
         let Some(own) = &self.report else { return };
-        if status.readiness.is_empty() {
-            for group in &mut status.groups {
-                let nodes = group.verdicts.iter().map(|verdict| &verdict.node);
-                let others = nodes.filter(|node| Some(*node) != group.owner.as_ref());
-                group.readiness = others.map(|it| (it.clone(), Readiness::Unsupported)).collect();
-            }
-        }
         status.readiness.insert(env.id.clone(), own.node.clone());
     }
 }

@@ -12,8 +12,6 @@ use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
 
-/// The first protocol version with [`Message::DataOwners`].
-const SINCE: u8 = 6;
 const INTERVAL: Span = Span::secs(10);
 
 #[derive(Clone, Debug, Default)]
@@ -60,8 +58,7 @@ impl SharedOwners {
 
         self.next_message = view.env.now + INTERVAL;
         for node in view.env.config.iter().flat_map(|it| &it.nodes).map(|it| &it.id) {
-            let understands = view.members.versions().get(node) >= Some(&SINCE);
-            if understands && view.peers().get(node).is_some_and(|peer| peer.alive) {
+            if view.peers().get(node).is_some_and(|peer| peer.alive) {
                 out.send(node, Message::DataOwners(owners.clone()));
             }
         }

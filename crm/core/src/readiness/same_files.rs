@@ -13,9 +13,6 @@ use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
 use crm_collections::SortedMap;
 
-/// The first protocol version with [`Message::FileDigests`].
-const SINCE: u8 = 4;
-
 /// What this node knows of the others' files.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OtherFiles {
@@ -88,8 +85,7 @@ pub(super) fn send_digests(
     out: &mut Outbox<Effect>,
 ) {
     for node in cluster.nodes.iter().map(|node| &node.id) {
-        let understands = view.members.versions().get(node).is_some_and(|minor| *minor >= SINCE);
-        if understands && view.peers().get(node).is_some_and(|peer| peer.alive) {
+        if view.peers().get(node).is_some_and(|peer| peer.alive) {
             out.send(node, Message::FileDigests(digests.clone()));
         }
     }

@@ -5,7 +5,7 @@ use super::assess::data_faults;
 use super::data_owners::SharedOwners;
 use super::moves::MoveChecks;
 use super::same_files::{OtherFiles, send_digests};
-use super::stray::{adapt_to_older_nodes, on_found_running};
+use super::stray::on_found_running;
 use crate::consensus::View;
 use crate::data::certificate::ExpiringCertificate;
 use crate::data::packet::GroupPhase;
@@ -226,7 +226,6 @@ impl ReadinessChecks {
             return;
         }
         if let Subject::Group(id) = subject {
-            findings.faults.iter_mut().for_each(|fault| adapt_to_older_nodes(view, fault));
             let found = on_found_running(view, local, &cluster, id, &findings.running, out);
             // A status check that hangs or fails does not show that a known copy has stopped.
             let known = self.checks.get(subject).and_then(Check::second_copy).filter(|fault| {
@@ -310,9 +309,7 @@ impl ReadinessChecks {
         self.note_file_owners(view, &cluster);
         let mut report = self.summary(view.env, &cluster);
         if let Some(reason) = local.needs_reboot().cloned() {
-            let mut fault = ReadinessFault::NeedsReboot { reason };
-            adapt_to_older_nodes(view, &mut fault);
-            report.node.faults.insert(0, fault);
+            report.node.faults.insert(0, ReadinessFault::NeedsReboot { reason });
         }
         if let Some(before) = self.report.replace(report.clone())
             && before != report

@@ -6,32 +6,12 @@
 
 use super::Effect;
 use crate::consensus::View;
-use crate::data::data_report::DETACH_MINOR;
 use crate::data::readiness::ReadinessFault;
 use crate::data::record::GrantState;
 use crate::local_groups::LocalGroups;
 use crate::model::{AgentClass, Cluster, Group, Resource, Service};
 use crate::outbox::Outbox;
 use crate::types::id::{GroupId, ResourceId};
-
-/// The protocol version that knows [`ReadinessFault::DiskMounted`].
-const KNOWS_MOUNTED_DISKS: u8 = 6;
-
-/// Replaces a new kind of fault by the nearest one that the nodes of an older release understand.
-pub(super) fn adapt_to_older_nodes(view: View<'_>, fault: &mut ReadinessFault) {
-    if matches!(fault, ReadinessFault::NeedsReboot { .. }) && !view.all_understand(DETACH_MINOR) {
-        let resource = ResourceId::new(view.env.id.as_str());
-        *fault = ReadinessFault::Invalid { resource, reason: fault.to_string() };
-    }
-    if let ReadinessFault::DiskMounted { resource, writable, detail } = fault.clone()
-        && !view.all_understand(KNOWS_MOUNTED_DISKS)
-    {
-        *fault = match writable {
-            true => ReadinessFault::SecondCopy { resource: Some(resource) },
-            false => ReadinessFault::Invalid { resource, reason: detail },
-        };
-    }
-}
 
 /// Has a second copy stopped if that is safe, and returns the fault to report.
 pub(super) fn on_found_running(

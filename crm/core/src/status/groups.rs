@@ -2,11 +2,11 @@
 
 use super::Snapshot;
 use super::needs::awaited_need;
-use crate::data::compat::status as compat;
 use crate::data::data_report::DataReport;
 use crate::data::packet::{GroupPhase, GroupReport};
 use crate::data::readiness::{Readiness, ReadinessFault, service_commands};
 use crate::data::record::{Grant, GrantState, Record};
+use crate::data::status::sentences;
 use crate::data::status::{
     Exclusion, GroupStatus, Obstacle, Reason, Reasons, Status, WithoutQuorum,
 };
@@ -180,14 +180,14 @@ impl Snapshot<'_> {
             pinned_to: record.intents.pins.get(id).cloned(),
             failures: failures
                 .iter()
-                .map(|(node, failures)| (node.clone(), compat::failures_text(id, failures)))
+                .map(|(node, failures)| (node.clone(), sentences::failures_text(id, failures)))
                 .collect(),
             failure_details: failures,
             failed_last: self.planner.failures().failed_last(id),
             stale_marks: record.stale_marks.get(id).cloned().unwrap_or_default(),
             elsewhere,
             resources: self.local.executor().resources(id),
-            decisions: decisions.iter().map(compat::decision_text).collect(),
+            decisions: decisions.iter().map(sentences::decision_text).collect(),
             decision_details: decisions,
             tries_again_in: self.planner.failures().retry_at(id).map(|at| at.since(now)),
             follows: spec.follow.clone(),
@@ -333,7 +333,7 @@ impl Snapshot<'_> {
             return Reason::OwnerIsReset { node: owner.clone() };
         }
         let failures = record.failures.get(group).and_then(|nodes| nodes.get(owner));
-        let resource = compat::last_failure(&failures.cloned().unwrap_or_default()).0.to_owned();
+        let resource = failures.cloned().unwrap_or_default().last().0.to_owned();
         Reason::StopByHand { node: owner.clone(), group: group.clone(), resource }
     }
 

@@ -10,8 +10,8 @@ pub(crate) mod service_roles;
 mod warnings;
 
 use crate::consensus::View;
-use crate::data::compat::status as compat;
 use crate::data::status::Status;
+use crate::data::status::sentences;
 use crate::fencing::Fences;
 use crate::local_groups::LocalGroups;
 use crate::maintenance::MaintenanceTimer;
@@ -65,7 +65,7 @@ impl Snapshot<'_> {
             applied: self.view.applied().map(|o| o.record.stamp).unwrap_or_default(),
             config: record.map(|r| r.config.digest).unwrap_or_default(),
             draft_differs: self.draft.differs(),
-            protection: self.protection().map(compat::protection_text).unwrap_or_default(),
+            protection: self.protection().map(sentences::protection_text).unwrap_or_default(),
             protection_kind: self.protection(),
             warning_details: Vec::new(),
             warnings: Vec::new(),
@@ -113,7 +113,6 @@ impl Snapshot<'_> {
 
     /// The coordinator's view with the facts that only this node knows: its links and its draft.
     pub(crate) fn merge_local(&self, mut status: Status) -> Status {
-        compat::upgrade(&mut status);
         let local = self.status(self.view.env.now);
         status.draft_differs = local.draft_differs;
 
@@ -129,7 +128,7 @@ impl Snapshot<'_> {
         for group in &mut status.groups {
             let Some(own) = local.groups.iter().find(|own| own.id == group.id) else { continue };
             if group.data.is_empty() {
-                // An older coordinator does not pass these on.
+                // The coordinator may have no report yet.
                 group.data.clone_from(&own.data);
             }
             if group.owner.as_ref() == Some(&self.view.env.id) {
@@ -140,12 +139,7 @@ impl Snapshot<'_> {
 
         groups::doubt_stopped_groups(&mut status);
         self.readiness.merge_readiness(self.view.env, &mut status);
-        if status.versions.is_empty() {
-            // An older coordinator does not report these.
-            status.versions = local.versions;
-        }
-        status.fencing_times = status.fencing_times.or(local.fencing_times);
-        // The coordinator may be an older version that does not know them.
+        // A coordinator that is not upgraded yet knows fewer of them.
         status.config_risks = local.config_risks;
 
         for device in local.miswired {

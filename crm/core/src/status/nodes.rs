@@ -1,7 +1,7 @@
 //! The status of each node, and of the witness.
 
 use super::Snapshot;
-use crate::data::compat::status as compat;
+use crate::data::status::sentences;
 use crate::data::status::{NodeState, NodeStatus};
 use crate::model::{NodeSpec, WITNESS};
 use crate::types::id::NodeId;
@@ -115,7 +115,7 @@ impl Snapshot<'_> {
             } else {
                 peer.and_then(|p| p.heartbeat.as_ref()).map(|beat| beat.applied)
             },
-            fencing: self.fences.last_result(&spec.id).map(compat::fencing_text),
+            fencing: self.fences.last_result(&spec.id).map(sentences::fencing_text),
             fencing_result: self.fences.last_result(&spec.id).cloned(),
             links,
             switched_off_in: match state {

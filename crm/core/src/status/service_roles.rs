@@ -2,10 +2,9 @@
 //! claim the same role.
 
 use crate::consensus::View;
-use crate::data::compat::status::warning_text;
 use crate::data::config_change::OUTDATED_ATTRIBUTE;
 use crate::data::packet::RoleReport;
-use crate::data::primary_history::{PRIMARY_HISTORY_MINOR, Standing};
+use crate::data::primary_history::Standing;
 use crate::data::status::event::EventData;
 use crate::data::status::{ManagedStatus, RoleAnswer, RolloutStatus, ServiceStatus, Warning};
 use crate::local_groups::LocalGroups;
@@ -63,7 +62,7 @@ impl RoleChanges {
             if !self.disputed.contains(service) {
                 out.event(EventData::RoleDisputed {
                     service: service.clone(),
-                    message: warning_text(warning),
+                    message: warning.to_string(),
                 });
             }
         }
@@ -122,9 +121,8 @@ impl RoleChanges {
                     group: primary_followers(cluster, service).next().map(|it| it.id.clone()),
                     is_serving: history.of(node) == Some(Standing::Outgoing),
                 };
-                // A node that was downgraded could not decode a status with this variant.
-                let mut versions = view.members.versions().values();
-                warnings.push(match versions.all(|minor| *minor >= PRIMARY_HISTORY_MINOR) {
+                // A node that is not upgraded could not decode a status with this variant.
+                warnings.push(match view.all_upgraded() {
                     true => warning,
                     false => Warning::Other { text: warning.to_string() },
                 });
@@ -186,7 +184,11 @@ impl RoleChanges {
         ServiceStatus {
             id: service.id.clone(),
             roles: known.collect(),
-            reason: self.dispute(view, service).as_ref().map(warning_text).unwrap_or_default(),
+            reason: self
+                .dispute(view, service)
+                .as_ref()
+                .map(Warning::to_string)
+                .unwrap_or_default(),
             answers,
             managed: service.is_managed().then(|| managed_status(view, local, service)),
         }

@@ -6,9 +6,6 @@ use crate::data::status::{NodeState, Protection, Status, Warning};
 use crate::membership::peer::Peer;
 use crate::types::id::NodeId;
 
-/// The protocol version that knows [`Warning::ConfigNotWritten`].
-const KNOWS_NOT_WRITTEN: u8 = 7;
-
 impl Snapshot<'_> {
     pub(super) fn warnings(&self, status: &Status) -> Vec<Warning> {
         let mut warnings = Vec::from_iter(self.view.histories_diverged());
@@ -81,14 +78,7 @@ impl Snapshot<'_> {
         });
         for (node, differs, is_outdated) in std::iter::once(own).chain(others) {
             if is_outdated {
-                let warning = Warning::ConfigNotWritten { node: node.clone() };
-                // An older node could not decode a status with this variant.
-                let is_known = self.view.all_understand(KNOWS_NOT_WRITTEN);
-                warnings.push(if is_known {
-                    warning
-                } else {
-                    Warning::Other { text: warning.to_string() }
-                });
+                warnings.push(Warning::ConfigNotWritten { node: node.clone() });
             } else if differs {
                 warnings.push(Warning::ConfigNotApplied { node: node.clone() });
             }

@@ -7,9 +7,7 @@
 use super::Effect;
 use super::client::StoreClient;
 use crate::consensus::View;
-use crate::data::witness_store::{
-    STORE_REPORT_MINOR, StoreFailure, StoreFault, StoreReport, StoreValue, StoreWrite,
-};
+use crate::data::witness_store::{StoreFailure, StoreFault, StoreReport, StoreValue, StoreWrite};
 use crate::outbox::Outbox;
 use crate::types::digest::digest;
 use crate::types::id::{Digest, NodeId};
@@ -85,8 +83,7 @@ impl StoreClient {
         let is_due = view.env.now >= self.cross_check.write_at
             && view.env.config.as_ref().is_some_and(|it| it.is_voter(&view.env.id))
             && view.coordinator().is_some()
-            && reports(view).next().is_some()
-            && view.all_understand(STORE_REPORT_MINOR);
+            && reports(view).next().is_some();
         is_due.then_some(&**value)
     }
 

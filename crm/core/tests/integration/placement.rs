@@ -256,7 +256,6 @@ impl World {
             operate_only: Vec::new(),
             reset_connections: Default::default(),
             planned: Default::default(),
-            newer: None,
             risks: Vec::new(),
             readiness: Default::default(),
         };

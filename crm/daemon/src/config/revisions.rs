@@ -1,7 +1,6 @@
 //! Remembers which configuration this node had applied before the present one, for a rollback.
 //!
-//! This is not part of the cluster state, which earlier releases could then no longer read. So a
-//! node may have missed a configuration, and `crm apply --rollback` asks every node.
+//! A node may have missed a configuration, so `crm apply --rollback` asks every node.
 
 use super::revision_texts::TextJob;
 use crate::store::replace_file;

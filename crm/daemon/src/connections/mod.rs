@@ -35,8 +35,6 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use worker::{Job, Worker};
 
-/// The protocol minor version that introduced the lists of connections.
-pub(crate) const SINCE_MINOR: u8 = 4;
 /// The longest time for which a stop waits. The connections that are left by then get tickle ACKs.
 const STOP_DELAY_MAX: Duration = Duration::from_millis(100);
 /// Only the pages that are touched use memory.

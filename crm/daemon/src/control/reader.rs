@@ -3,8 +3,6 @@
 
 use crate::masking::{Masking, json};
 use crm_api::{ApiError, Reply, ReplyLine, encode};
-use crm_core::data::compat;
-use crm_core::data::status::event::EventData;
 
 /// Fields that hold a message, even if it is a single word. In other fields, a message is
 /// recognised by its spaces.
@@ -43,16 +41,7 @@ impl Reader {
             }
             // A report is masked by the node that collects it.
             Reply::Config(_) | Reply::ReportChunk(_) => false,
-            // Earlier releases send only sentences. Their meaning must be read before they are
-            // masked.
-            Reply::Status(status) => {
-                compat::status::upgrade(status);
-                true
-            }
-            Reply::Event(entry) if !is_administrator && entry.event.data == EventData::Other => {
-                compat::events::upgrade(&mut entry.event);
-                true
-            }
+            Reply::Status(_) => true,
             _ => !is_administrator,
         };
 

@@ -24,7 +24,7 @@ pub(crate) use start::start;
 
 use crate::config::parse_cache::ReadAhead;
 use crate::config::revisions::Revisions;
-use crate::connections::{self, Connections};
+use crate::connections::Connections;
 use crate::control::ControlState;
 use crate::event_log::EventLog;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
@@ -72,8 +72,6 @@ const BATCH: Span = Span::millis(5);
 const BUSY: Span = Span::millis(1);
 /// Periodic checks may run this late, so they need no wake-up of their own between heartbeats.
 const TIMER_SLACK: Span = Span::millis(500);
-/// The protocol minor version that introduced the exchange of history.
-const HISTORY_SINCE: u8 = 3;
 /// The core halts at once on `Shutdown::Keep`. If it does not, the daemon exits after this time.
 const KEEP_TIMEOUT: Span = Span::secs(5);
 /// Upper bound for leaving; it exceeds the core's own limit (the longest stop plus a margin).
@@ -139,7 +137,6 @@ struct Daemon {
     silence_probes: RefCell<silence_probes::SilenceProbes>,
     /// The other nodes' protocol versions, as last saved.
     versions: SortedMap<NodeId, u8>,
-    configured_nodes: Vec<NodeId>,
     service_watchdog: ServiceWatchdog,
     longest_turn: Span,
 }
@@ -182,7 +179,6 @@ impl Daemon {
             status_poll: Default::default(),
             silence_probes: Default::default(),
             versions,
-            configured_nodes: Vec::new(),
             service_watchdog: ServiceWatchdog::new(),
             longest_turn: Span::ZERO,
         }
@@ -373,9 +369,9 @@ impl Daemon {
                 self.record(event);
             }
             LoopEvent::History((to, payload)) => self.send_payload(to, &payload),
-            LoopEvent::Connections(payload) => self.send_connections(&payload),
+            LoopEvent::Connections(payload) => self.send_payload(None, &payload),
             LoopEvent::ConnectionsReset(op) => self.run_delayed_stop(op),
-            LoopEvent::RevisionsWanted(payload) => self.ask_for_revisions(&payload),
+            LoopEvent::RevisionsWanted(payload) => self.send_payload(None, &payload),
             LoopEvent::RequestMessage(to, payload) => self.send_request_message(to, &payload),
             LoopEvent::ClientRequest(client_request) => return self.handle_request(client_request),
         }
@@ -391,27 +387,17 @@ impl Daemon {
         while let Ok(loop_event) = inbox.try_recv() {
             match loop_event {
                 LoopEvent::History((to, payload)) => self.send_payload(to, &payload),
-                LoopEvent::Connections(payload) => self.send_connections(&payload),
+                LoopEvent::Connections(payload) => self.send_payload(None, &payload),
                 _ => {}
             }
         }
     }
 
-    fn send_connections(&mut self, payload: &[u8]) {
-        for (node, minor) in self.node.versions() {
-            if *minor >= connections::SINCE_MINOR && *node != self.id {
-                self.parts.links.send_payload(node, payload);
-            }
-        }
-    }
-
-    /// Sends a history message to one node or to all, except to releases that cannot read it.
+    /// Sends a payload that bypasses the core, to one other node or to all.
     fn send_payload(&mut self, to: Option<NodeId>, payload: &[u8]) {
-        let shown = self.node.versions().iter();
-        let newer = shown.filter(|(_, minor)| **minor >= HISTORY_SINCE).map(|(node, _)| node);
-        for node in newer.filter(|node| to.as_ref().is_none_or(|to| to == *node)) {
-            self.parts.links.send_payload(node, payload);
-        }
+        let others =
+            self.node.known_peers().filter(|node| to.as_ref().is_none_or(|to| to == *node));
+        others.for_each(|node| self.parts.links.send_payload(node, payload));
     }
 
     fn handle_packets(&mut self) -> Result<Flow, String> {

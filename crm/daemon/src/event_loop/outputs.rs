@@ -4,7 +4,6 @@ use crate::control::Operators;
 use crate::event_loop::{Daemon, address_probes};
 use crate::executor::client_addresses::ClientAddresses;
 use crate::log::timing::mark;
-use crate::masking::READER_MASKING_MINOR;
 use crate::system::icmp::{self, PingError};
 use crate::system::{clock, systemd_notify};
 use crm_api::Reply;
@@ -44,10 +43,6 @@ impl Daemon {
         if let Some(record) = self.node.applied_record() {
             self.parts.network.note_applied(record);
         }
-        // A witness and a removed node get no messages of agents.
-        self.parts.shared.masking.set_has_older_node(self.node.versions().iter().any(
-            |(node, minor)| *minor < READER_MASKING_MINOR && self.configured_nodes.contains(node),
-        ));
 
         self.parts.processes.hold(self.node.held_addresses());
         self.parts.processes.note_drained(self.node.drained_addresses());
@@ -176,7 +171,6 @@ impl Daemon {
     fn configured(&mut self, cluster: &Arc<Cluster>, text: Arc<str>) -> Result<(), String> {
         let now = clock::now();
         self.parts.shared.masking.configure(&text);
-        self.configured_nodes = cluster.nodes.iter().map(|node| node.id.clone()).collect();
         self.parts.links.configure(now, cluster)?;
         self.parts.links.set_config_text(&text);
         // Needed if the configuration does not name this node: it is joining, or was removed.

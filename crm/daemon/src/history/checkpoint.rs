@@ -4,7 +4,6 @@
 use super::read;
 use crate::log;
 use crm_api::{OutageLog, StampedEvent};
-use crm_core::data::compat;
 use crm_linux::durable::replace_file;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -47,9 +46,8 @@ impl Checkpoint {
         Checkpoint { until: 0, outages: OutageLog::new(1) }
     }
 
-    /// Takes the next stored entry, and upgrades it.
-    pub(super) fn tell(&mut self, entry: &mut StampedEvent) {
-        compat::events::upgrade(&mut entry.event);
+    /// Takes the next stored entry.
+    pub(super) fn tell(&mut self, entry: &StampedEvent) {
         if entry.number > self.until {
             self.outages.tell(entry);
         }
@@ -63,7 +61,7 @@ pub(super) fn advance(directory: &Path, until: u64) -> io::Result<()> {
         return Ok(());
     }
     let entries = read::entries(directory, checkpoint.until);
-    entries.take_while(|entry| entry.number <= until).for_each(|mut it| checkpoint.tell(&mut it));
+    entries.take_while(|entry| entry.number <= until).for_each(|it| checkpoint.tell(&it));
     checkpoint.until = until;
     replace_file(&directory.join(FILE), &serde_json::to_vec(&checkpoint)?, 0o666)
 }

@@ -7,6 +7,7 @@
 
 use crate::links::SideProtocol;
 use crate::masking::Masking;
+use crate::migrate;
 use crm_api::StampedEvent;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::types::id::NodeId;
@@ -25,7 +26,7 @@ pub(super) struct Message {
     pub(super) have: SortedMap<NodeId, u64>,
     #[serde(default)]
     pub(super) parts: Vec<Part>,
-    /// The sender's history clock; 0 from an earlier release.
+    /// The sender's history clock.
     #[serde(default)]
     pub(super) clock: u64,
     /// Alerts are configured, and the alert service is not running on the sender.
@@ -69,7 +70,10 @@ pub(super) fn masked_values(parts: &[Part], masking: &Masking) -> Vec<String> {
 }
 
 pub(super) fn read(payload: &[u8]) -> Option<Message> {
-    serde_json::from_slice(SideProtocol::History.body(payload)?).ok()
+    let mut message: Message = serde_json::from_slice(SideProtocol::History.body(payload)?).ok()?;
+    let entries = message.parts.iter_mut().flat_map(|part| &mut part.entries);
+    entries.for_each(|entry| migrate::history::upgrade(&mut entry.event));
+    Some(message)
 }
 
 pub(super) fn write(message: &Message) -> Vec<u8> {

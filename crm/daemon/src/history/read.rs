@@ -1,6 +1,7 @@
 //! Merges the history files of all nodes in time order. It streams them, so memory use is fixed.
 
 use super::file::{is_valid_file_name, old, path};
+use crate::migrate;
 use crm_api::StampedEvent;
 use crm_core::types::id::NodeId;
 use std::fs::File;
@@ -50,7 +51,11 @@ pub(super) fn of_node(directory: &Path, node: &NodeId, after: u64) -> NodeEntrie
         files.flat_map(move |file| seek_near(file, after).split(b'\n').map_while(Result::ok));
     // The timestamp comes first in each line, so old lines need not be parsed.
     let fresh = lines.filter(move |line| number(line).is_some_and(|number| number > after));
-    Box::new(fresh.filter_map(|line| serde_json::from_slice(&line).ok()))
+    Box::new(fresh.filter_map(|line| {
+        let mut entry: StampedEvent = serde_json::from_slice(&line).ok()?;
+        migrate::history::upgrade(&mut entry.event);
+        Some(entry)
+    }))
 }
 
 /// The number of the last entry in the file that the next rotation discards.

@@ -26,7 +26,7 @@ const CHECK_INTERVAL: Span = Span::secs(1);
 /// The most diagnoses that one daemon instance logs.
 const LOGGED_MAX: usize = 64;
 
-/// The warning for a witness that was set up as release 0.1.0 documented.
+/// The warning for a witness that has no key of its own.
 const WITNESS_HAS_NODE_KEYS: &str = "the witness has the keys of the nodes: whoever controls its machine can run anything as root on every node. `crm keygen --witness` gives it a key that can only vote";
 
 /// What is wrong with the packets from one address.

@@ -28,7 +28,7 @@ struct PeerKeys {
     incarnation: u128,
     /// The key of its last packet, which it certainly holds.
     last_key: KeyId,
-    /// The keys listed in its last heartbeat. Earlier releases do not list them.
+    /// The keys listed in its last heartbeat.
     reported: Option<KeysHeld>,
 }
 

@@ -33,7 +33,7 @@ impl Origin {
         from: SocketAddr,
     ) -> (Input, Origin) {
         let keys = match &packet.message {
-            // Earlier releases leave the list empty.
+            // An untagged heartbeat has no list.
             Message::Heartbeat(beat) if !beat.keys.accepts.is_empty() => Some(beat.keys.clone()),
             _ => None,
         };

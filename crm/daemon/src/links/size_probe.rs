@@ -16,8 +16,6 @@ use crm_core::model::WITNESS;
 use crm_core::types::id::{LinkId, NodeId};
 use crm_core::types::time::{Span, Time};
 
-/// The protocol minor version that introduced these probes.
-const SINCE: u8 = 4;
 /// The time between two probes of a path that works, unless `readiness: interval` is shorter.
 const INTERVAL: Span = Span::secs(5);
 /// The same of a path that loses large datagrams.
@@ -203,17 +201,17 @@ impl SizeProbes {
 
 impl Links {
     /// Sends the probes that are due, and returns all findings if they have changed.
-    pub(crate) fn probe(
+    pub(crate) fn probe<'a>(
         &mut self,
         now: Time,
-        versions: &SortedMap<NodeId, u8>,
+        peers: impl Iterator<Item = &'a NodeId>,
     ) -> Option<SortedSet<LinkFinding>> {
         let mut paths = Vec::new();
-        for (node, minor) in versions {
-            if *minor >= SINCE && *node != self.me && self.addresses.is_node(node) {
+        for node in peers {
+            if self.addresses.is_node(node) {
                 let links = self.addresses.everywhere(node).into_iter();
                 paths.extend(links.map(|(link, _)| (node.clone(), link)));
-            } else if *minor >= SINCE && self.addresses.is_witness(node) {
+            } else if self.addresses.is_witness(node) {
                 paths.push((node.clone(), LinkId(0)));
             }
         }

@@ -1,7 +1,8 @@
 //! Real sockets on loopback.
 
 use super::*;
-use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
+use crm_core::data::encoding::{MINOR_HIGHEST, MINOR_LOWEST};
+use crm_core::data::packet::{Message, Packet};
 use crm_core::data::record::Record;
 use crm_core::types::id::{Epoch, LinkId, Stamp};
 use crm_core::{Destination, Input};

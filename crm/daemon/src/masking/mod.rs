@@ -11,7 +11,6 @@ use crate::store::replace_file;
 use crm_collections::SortedSet;
 use crm_config::{AlertSpec, Redactor, SecretFile};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
 
@@ -20,15 +19,11 @@ const FILE: &str = "masked-values";
 const REMEMBERED_BYTES_MAX: usize = 512 * 1024;
 /// The same for the values of files. The index of their parts takes some fifty times as much.
 const FILE_SECRETS_BYTES_MAX: usize = 128 * 1024;
-/// The protocol version from which a node masks messages for its own readers.
-pub(crate) const READER_MASKING_MINOR: u8 = 6;
 
 /// The daemon creates one and hands a clone to each reader. All clones share their values.
 #[derive(Clone, Default)]
 pub(crate) struct Masking {
     state: Arc<Mutex<State>>,
-    /// This flag is outside the lock, because the event loop sets it after every input.
-    has_older_node: Arc<AtomicBool>,
     last_reading: Arc<files::LastReading>,
 }
 
@@ -164,15 +159,6 @@ impl Masking {
         };
         replace_file(&directory.join(FILE), &bytes, 0o600)
             .inspect_err(|_| self.state().is_unsaved = true)
-    }
-
-    /// Whether a node of the cluster shows every message to every reader, as it has received it.
-    pub(crate) fn has_older_node(&self) -> bool {
-        self.has_older_node.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_has_older_node(&self, has_one: bool) {
-        self.has_older_node.store(has_one, Ordering::Relaxed);
     }
 }
 

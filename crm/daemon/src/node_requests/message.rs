@@ -1,9 +1,7 @@
-//! The messages of requests between nodes. Earlier releases read and write them too, so the
-//! serialized names must stay.
+//! The messages of requests between nodes. The serialized names must stay.
 
 use crate::links::SideProtocol;
 use crm_api::ReportChunk;
-use crm_core::data::config_change::CHANGES_MINOR;
 use crm_core::types::id::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -19,18 +17,6 @@ pub(crate) enum Part {
     VolumeStep,
     /// Where an agent waits to send a copy of a database.
     CopySource,
-}
-
-impl Part {
-    /// The protocol minor version that introduced this part.
-    pub(crate) fn since(self) -> u8 {
-        match self {
-            Part::Report => 4,
-            Part::PreviousConfig => CHANGES_MINOR,
-            Part::VolumeStep => 6,
-            Part::CopySource => 9,
-        }
-    }
 }
 
 /// Identifies a chunk. The client chooses `report` at random.

@@ -1,7 +1,7 @@
 //! Runs `on_stale`, the operator's command that stops a second primary of an observed service.
 //!
 //! It runs if the cluster state marks this node's primary as stale (R49), and the groups that
-//! follow the role run on another node that also claims it. Beside an older release there may be no
+//! follow the role run on another node that also claims it. Until all nodes are upgraded there may be no
 //! such mark. Then only this daemon's memory spares a standby that has been promoted.
 
 use crate::control::ClientRequest;
@@ -9,7 +9,6 @@ use crate::event_sender::EventSender;
 use crate::executor::{CallContext, call_agent};
 use crm_api::{Reply, Request};
 use crm_core::data::operation::{Action, Operation};
-use crm_core::data::primary_history::PRIMARY_HISTORY_MINOR;
 use crm_core::data::status::event::EventData;
 use crm_core::data::status::{Status, Warning};
 use crm_core::model::{Cluster, Service};
@@ -177,8 +176,7 @@ async fn is_stale(requests: &EventSender<ClientRequest>, service: &str) -> bool 
         matches!(warning, Warning::StalePrimary { service: of, node, promoted: Some(promoted), .. }
             if of.as_str() == service && node == own && claimants.contains(&promoted))
     });
-    let has_no_marks = status.versions.values().any(|minor| *minor < PRIMARY_HISTORY_MINOR);
-    claimants.len() > 1 && (is_marked || has_no_marks)
+    claimants.len() > 1 && (is_marked || !status.all_upgraded())
 }
 
 /// Runs the command if the coordinator agrees. The executor reports it like any hook.

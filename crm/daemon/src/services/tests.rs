@@ -62,7 +62,6 @@ fn cluster(services: Vec<Service>) -> Cluster {
         operate_only: Vec::new(),
         reset_connections: Default::default(),
         planned: Default::default(),
-        newer: None,
         risks: Vec::new(),
         readiness: Default::default(),
     }

@@ -1,8 +1,7 @@
 //! Checks that the state directory belongs to this node, whose votes it holds.
 //!
-//! The owner is recorded in two places. The cluster state lists each voter with its store id, also
-//! in directories of earlier releases. The file `node` names the owner while it has no vote;
-//! earlier releases ignore that file.
+//! The owner is recorded in two places. The cluster state lists each voter with its store id. The
+//! file `node` names the owner while it has no vote, and may be missing.
 
 use crate::links::parse_address;
 use crate::startup::node_name::OwnName;
@@ -58,7 +57,7 @@ pub(crate) fn find(
     ))
 }
 
-/// There is more than one owner only if an earlier release let a copied store join the cluster.
+/// There is more than one owner only if a copied store has once joined the cluster.
 fn owners(state: &Path, stored: &Stored) -> Vec<NodeId> {
     let Some(record) = &stored.record else { return Vec::new() };
     let voters = record.voters.iter().chain(&record.old_voters);

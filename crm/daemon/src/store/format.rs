@@ -1,19 +1,15 @@
 //! The layout of the state file: a magic string, the format version, the payload length, the
 //! payload, a SHA-256 of all that, and zero padding to whole disk blocks.
 
+use crate::migrate::state::{FORMAT_UNTAGGED, read_untagged};
 use crm_core::data::encoding;
-use crm_core::data::packet::MINOR_LOWEST;
 use crm_core::data::record::Stored;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use std::io;
 
 const MARK: &[u8; 8] = b"crmstate";
-/// Format 2 is only read. Format 3 holds what protocol minor 2 knows, so the first release reads
-/// it. Format 4 starts with the minor version needed to read the rest, and is written only while
-/// newer data is stored.
-const FORMAT_OLDEST: u32 = 2;
-const FORMAT_PLAIN: u32 = 3;
-const FORMAT_VERSIONED: u32 = 4;
+/// Its payload begins with the protocol version that is needed to read the rest.
+const FORMAT: u32 = 4;
 const HEAD: usize = 8 + 4 + 8;
 /// The size of a disk block.
 const BLOCK: usize = 4096;
@@ -22,13 +18,10 @@ const PADDING_MIN: usize = 512;
 
 pub(super) fn encode(stored: &Stored) -> io::Result<Vec<u8>> {
     let (minor, mut payload) = encoding::write_stored(stored).map_err(io::Error::other)?;
-    let version = if minor == MINOR_LOWEST { FORMAT_PLAIN } else { FORMAT_VERSIONED };
-    if version == FORMAT_VERSIONED {
-        payload.insert(0, minor);
-    }
+    payload.insert(0, minor);
     let mut bytes = Vec::with_capacity(HEAD + payload.len() + SHA256_OUTPUT_LEN);
     bytes.extend_from_slice(MARK);
-    bytes.extend_from_slice(&version.to_le_bytes());
+    bytes.extend_from_slice(&FORMAT.to_le_bytes());
     bytes.extend_from_slice(&(payload.len() as u64).to_le_bytes());
     bytes.extend_from_slice(&payload);
     let sum = digest(&SHA256, &bytes);
@@ -49,9 +42,10 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Stored, String> {
         return Err("is truncated".to_owned());
     };
     let version = u32::from_le_bytes(*version);
-    if !(FORMAT_OLDEST..=FORMAT_VERSIONED).contains(&version) {
+    if !(FORMAT_UNTAGGED..=FORMAT).contains(&version) {
         return Err(format!(
-            "has format {version}, this program reads {FORMAT_OLDEST} to {FORMAT_VERSIONED}: it was written by another version"
+            "has format {version}, this program reads {FORMAT_UNTAGGED} to {FORMAT}: it was \
+             written by another version"
         ));
     }
     let Some((length, rest)) = rest.split_first_chunk::<8>() else {
@@ -59,7 +53,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Stored, String> {
     };
     let length = usize::try_from(u64::from_le_bytes(*length)).ok();
     let end = length.and_then(|length| length.checked_add(SHA256_OUTPUT_LEN));
-    // Earlier releases wrote no padding.
+    // The padding may be missing.
     let Some((_, zeros)) = end.and_then(|end| rest.split_at_checked(end)) else {
         return Err("is shorter than its header says: it is truncated or damaged".to_owned());
     };
@@ -77,18 +71,8 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Stored, String> {
 
 fn read(version: u32, payload: &[u8]) -> Result<Stored, encoding::Error> {
     match (version, payload.split_first()) {
-        (FORMAT_VERSIONED, Some((minor, payload))) => encoding::read_stored(*minor, payload),
-        (FORMAT_OLDEST, _) => {
-            // Format 2 lacks the last field, the set of possible successors. Append an empty one.
-            let mut stored = encoding::read_stored(MINOR_LOWEST, &[payload, &[0]].concat())?;
-            // Format 2 had another kind of fingerprint, so the fork history is discarded once.
-            stored.committed = None;
-            if let Some(record) = &mut stored.record {
-                record.history.clear();
-            }
-            Ok(stored)
-        }
-        _ => encoding::read_stored(MINOR_LOWEST, payload),
+        (FORMAT, Some((minor, payload))) => encoding::read_stored(*minor, payload),
+        _ => read_untagged(payload),
     }
 }
 
@@ -137,41 +121,19 @@ mod tests {
         bytes
     }
 
-    fn format_of(bytes: &[u8]) -> u8 {
-        bytes[MARK.len()]
-    }
-
-    #[test]
-    fn a_store_of_format_2_is_read_without_its_fingerprints() {
-        let (_, mut payload) = encoding::write_stored(&stored()).expect("it is written");
-        payload.pop();
-        let read = decode(&file(FORMAT_OLDEST, &payload)).expect("it is read");
-        assert_eq!((read.store, read.writes, read.epoch), (StoreId(5), 4, Epoch(2)));
-        assert_eq!(
-            (&read.vote, read.committed, read.company.len()),
-            (&Some("alpha".into()), None, 0)
-        );
-        assert!(read.record.as_ref().is_some_and(|record| record.history.is_empty()));
-        assert_eq!(decode(&encode(&read).expect("it is written anew")), Ok(read));
-    }
-
     /// This allows a downgrade as long as no newer feature is in use.
     #[test]
-    fn a_newer_format_is_written_only_for_what_is_newer() {
-        let mut stored = stored();
-        assert_eq!(format_of(&encode(&stored).expect("written")), 3);
-        stored.record.as_mut().expect("a record").needs = 3;
-        let bytes = encode(&stored).expect("written");
-        assert_eq!((format_of(&bytes), decode(&bytes)), (4, Ok(stored.clone())));
-        stored.record.as_mut().expect("a record").needs = 0;
-        assert_eq!(format_of(&encode(&stored).expect("written")), 3);
+    fn a_state_without_newer_content_is_written_in_the_lowest_version() {
+        let bytes = encode(&stored()).expect("written");
+        assert_eq!((bytes[MARK.len()], bytes[HEAD]), (4, encoding::MINOR_LOWEST));
+        assert_eq!(decode(&bytes), Ok(stored()));
     }
 
     #[test]
     fn a_store_of_a_later_version_says_that_this_program_is_too_old() {
-        let error = decode(&file(FORMAT_VERSIONED, &[99, 1, 2, 3])).expect_err("refused");
+        let error = decode(&file(FORMAT, &[99, 1, 2, 3])).expect_err("refused");
         assert!(error.contains("version 99") && error.contains("upgrade it"), "{error}");
         let error = decode(&file(7, &[])).expect_err("refused");
-        assert!(error.contains("has format 7, this program reads 2 to 4"), "{error}");
+        assert!(error.contains("has format 7, this program reads 3 to 4"), "{error}");
     }
 }

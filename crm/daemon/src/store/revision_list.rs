@@ -1,5 +1,4 @@
-//! The history of the configuration is stored beside the state, and not in it. Otherwise the first
-//! edit would change the state's format, and prevent a downgrade.
+//! The history of the configuration is stored beside the state, and not in it.
 
 use super::{Disk, FILE_BYTES_MAX, StateFile, replace};
 use crm_core::data::record::Stored;

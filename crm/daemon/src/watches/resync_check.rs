@@ -6,7 +6,6 @@
 //! This is needed only where R33 does not apply: with LINBIT's OCF agent, and during an upgrade.
 
 use crm_core::Node;
-use crm_core::data::data_report::{DATA_REPORT_MINOR, OWNER_CONFIRMS_MINOR};
 use crm_core::data::status::GroupStatus;
 use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::{Span, Time};
@@ -82,12 +81,10 @@ pub(crate) fn groups_to_check(node: &Node, own: &NodeId, now: Time) -> Vec<Group
     let needs_check = |group: &GroupStatus| {
         // The coordinator removes the mark if the agents report their peers (R33).
         // For LINBIT's agent, a node reports only that it would write alone.
-        let is_reported = node.all_understand(DATA_REPORT_MINOR)
-            && group.data.values().any(|data| !data.writes_alone || !data.peers.is_empty());
-        let may_confirm = match group.stale_marks.contains_key(own) {
-            true => !node.all_understand(OWNER_CONFIRMS_MINOR),
-            false => group.owner.as_ref().is_none_or(|owner| owner == own),
-        };
+        let is_reported =
+            group.data.values().any(|data| !data.writes_alone || !data.peers.is_empty());
+        let may_confirm = !group.stale_marks.contains_key(own)
+            && group.owner.as_ref().is_none_or(|owner| owner == own);
         !group.stale_marks.is_empty() && may_confirm && !is_reported
     };
     node.status(now).groups.into_iter().filter(needs_check).map(|it| it.id).collect()

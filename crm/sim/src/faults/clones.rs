@@ -34,8 +34,7 @@ pub struct ClonedNode {
 impl World {
     /// Boots a clone of this machine, unless one runs already.
     pub(crate) fn boot_clone(&mut self, seat: Seat) {
-        let upgrading = self.machines.iter().any(|machine| machine.former || machine.was_former);
-        if self.cloned.is_some() || upgrading || self.unsealed || !self.is_undisturbed() {
+        if self.cloned.is_some() || self.unsealed || !self.is_undisturbed() {
             return;
         }
         let machine = &self.machines[seat];

@@ -10,7 +10,8 @@ use crate::models::network::Path;
 use crate::queue::{Datagram, Origin, Seat, WorldEvent};
 use crate::world::World;
 use crate::world::sealed_packets::{Envelope, new_keys};
-use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
+use crm_core::data::encoding::MINOR_HIGHEST;
+use crm_core::data::packet::{Message, Packet};
 use crm_core::data::record::Stored;
 use crm_core::types::id::{Incarnation, StoreId};
 use crm_core::{Input, Shutdown};
@@ -48,7 +49,6 @@ impl World {
             }
             Kind::DaemonCrash { seat } => self.daemon_crash(seat, end),
             Kind::Upgrade { seat } => {
-                self.machines[seat].upgraded = true;
                 self.shuts_down(seat, Shutdown::Keep, 10 * SECOND);
                 let boot = self.machines[seat].boot;
                 self.queue.push(end + 10 * SECOND, WorldEvent::DaemonStarts { seat, boot });
@@ -245,13 +245,13 @@ impl World {
                 number,
                 echo,
                 seen: u64::MAX,
-                minor_lowest: MINOR_LOWEST,
+                minor_lowest: MINOR_HIGHEST,
                 minor_highest: MINOR_HIGHEST,
                 message: Message::VoteRequest { epoch },
                 lock: None,
                 refused: false,
             };
-            for bytes in envelope.seal(&packet, MINOR_LOWEST) {
+            for bytes in envelope.seal(&packet, MINOR_HIGHEST) {
                 self.network.counters.forged += 1;
                 let origin = Origin::Forged;
                 let datagram =

@@ -5,7 +5,6 @@ pub mod assumptions;
 pub mod clones;
 mod inject;
 pub mod load;
-pub(crate) mod old_release;
 pub mod pause;
 pub mod plan;
 pub mod scenario_commands;

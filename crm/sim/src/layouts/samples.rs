@@ -1,8 +1,6 @@
 //! Small clusters for this crate's unit tests.
 
 use super::{Layout, Shape, parse};
-use crate::clock::SECOND;
-use crate::faults::plan::{Begin, Plan, Profile};
 use crm_core::model::Resource;
 
 const DB: Shape = Shape {
@@ -40,19 +38,4 @@ pub(crate) const TRIO: Layout = Layout {
 
 pub(crate) fn resource() -> Resource {
     parse(&PAIR.text()).expect("a valid layout").groups[0].resources[0].clone()
-}
-
-/// A run of [`PAIR`] without faults or commands.
-pub(crate) fn calm_plan() -> Plan {
-    Plan {
-        seed: 1,
-        layout: PAIR,
-        profile: Profile::Calm,
-        faults: Vec::new(),
-        acts: Vec::new(),
-        heals: 60 * SECOND,
-        begin: Begin::Founded,
-        last_blow: None,
-        breaks: None,
-    }
 }

@@ -37,14 +37,6 @@ pub struct Machine {
     pub boots_fast: bool,
     /// The machine never returns (`Plan::last_blow`).
     pub lost: bool,
-    /// The machine runs the first release (see `old_release.rs`).
-    pub former: bool,
-    /// The next daemon is of another release.
-    pub upgraded: bool,
-    /// The machine has run the first release at some time.
-    pub was_former: bool,
-    /// The machine has run the present release at some time.
-    pub was_newer: bool,
     /// The peers' protocol versions, which a daemon stores for its next instance.
     pub versions: SortedMap<NodeId, u8>,
     /// A daemon ran since it booted.
@@ -98,10 +90,6 @@ impl Machine {
             watchdog: None,
             boots_fast: false,
             lost: false,
-            former: false,
-            upgraded: false,
-            was_former: false,
-            was_newer: false,
             versions: SortedMap::new(),
             daemon_ran: false,
             daemon_ended: false,
@@ -117,10 +105,7 @@ impl Machine {
     /// Takes the daemon away; false if there is none.
     pub fn ends(&mut self) -> bool {
         let Some(daemon) = self.daemon.take() else { return false };
-        // The first release keeps no such file, and leaves the one that is there.
-        if !self.former {
-            self.versions.clone_from(daemon.node.versions());
-        }
+        self.versions.clone_from(daemon.node.versions());
         true
     }
 

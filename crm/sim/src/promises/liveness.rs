@@ -71,7 +71,6 @@ impl World {
             let boot = self.machines[seat].boot;
             self.queue.push(at, WorldEvent::DaemonStarts { seat, boot });
         }
-        self.upgrade_old_nodes();
         let nodes = self.plan.layout.nodes.len();
         let groups = self.plan.layout.groups.len() + self.cluster.everywhere.len();
         let mut wishes = vec![Wish::StartCluster, Wish::Maintenance { on: false }];

@@ -179,7 +179,7 @@ impl World {
             None => daemon.envelope.open(self.now, &datagram.bytes),
         };
         let Some(opened) = opened else { return };
-        let Some(packet) = self.heard(seat, opened.packet) else { return };
+        let packet = opened.packet;
         self.trace.note(&[9, seat as u64, self.now, opened.counter]);
         if datagram.origin == Origin::Forged || datagram.damaged {
             invariants::no_forged_packet_is_opened(self, &datagram);

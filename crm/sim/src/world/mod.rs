@@ -29,7 +29,6 @@ use crate::queue::{Queue, Seat, WorldEvent};
 use crate::random::Random;
 use crate::trace::Trace;
 use crm_collections::SortedMap;
-use crm_core::data::packet::MINOR_LOWEST;
 use crm_core::data::record::{Record, Stored};
 use crm_core::model::Cluster;
 use crm_core::types::id::{GroupId, Incarnation, LockId, Stamp, StoreId};
@@ -198,7 +197,7 @@ impl World {
             record.voters.retain(|id, _| *id == ids[0]);
             record.old_voters.clone_from(&record.voters);
         }
-        let mut machines = ids
+        let machines = ids
             .iter()
             .enumerate()
             .map(|(seat, id)| {
@@ -209,13 +208,6 @@ impl World {
                 Machine::new(id.clone(), Disk::new(stored))
             })
             .collect::<Vec<Machine>>();
-        let former = crate::faults::old_release::former(&root, &plan, machines.len());
-        // Versions differ only if the first release understands the configuration.
-        let may_differ = cluster.newer.is_none() && cluster.managed().next().is_none();
-        for (machine, former) in machines.iter_mut().zip(former) {
-            let former = former && may_differ;
-            (machine.former, machine.was_former) = (former, former);
-        }
         let mut world = World {
             now: 0,
             queue: Queue::default(),
@@ -415,8 +407,6 @@ impl World {
         }
         machine.run += 1;
         machine.daemon_ended = false;
-        self.changes_release(seat);
-        let machine = &mut self.machines[seat];
         let incarnation = Incarnation(self.random.daemon.next_u128());
         let seed = match self.unsealed {
             true => incarnation.0 as u64 ^ (seat as u64 * 2 + 2),
@@ -444,13 +434,7 @@ impl World {
         let mut node = Node::new(machine.clock.read(self.now), start);
         node.holds_lock(LockId(u64::from(boot)));
         node.set_boot_id(boot.to_string());
-        node.recall_versions(if machine.former {
-            // The present code plays the first release, and must know its own version as such.
-            [(machine.id.clone(), MINOR_LOWEST)].into()
-        } else {
-            machine.versions.clone()
-        });
-        machine.was_newer |= !machine.former;
+        node.recall_versions(machine.versions.clone());
         machine.daemon = Some(Daemon {
             node,
             incarnation,

@@ -191,8 +191,6 @@ impl World {
     }
 
     fn send(&mut self, from: Seat, to: &Destination, packet: &Packet, minor: u8) {
-        let (packet, minor) = self.as_sent(from, packet, minor);
-        let packet = packet.as_ref();
         observe::packet(self, from, packet);
         self.diary.says(from, &self.machines[from].id, packet);
         let (target, link) = match to {
@@ -253,7 +251,6 @@ impl World {
 
     fn write(&mut self, seat: Seat, write: crm_core::types::id::WriteId, stored: Stored) {
         observe::write(self, seat, &stored);
-        self.nothing_newer_comes_too_early(seat, &stored);
         self.diary.note(seat, || Entry::Writes(write, Box::new(stored.clone())));
         let machine = &mut self.machines[seat];
         let run = machine.run;

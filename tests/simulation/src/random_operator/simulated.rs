@@ -23,7 +23,6 @@ const QUIET: Micros = 2500 * MILLI;
 pub(crate) fn run(world: &mut World, setup: Setup) -> Option<()> {
     let seed = world.plan.seed;
     world.reseed(&Random::new(seed));
-    world.machines.iter_mut().for_each(|it| (it.former, it.was_former) = (false, false));
     world.agent_log = Some(AgentLog::default());
     world.phases.done = true;
     world.enable_readiness();

@@ -378,10 +378,7 @@ const START: Micros = 12 * SECOND;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalogue::{self, LAYOUTS};
-    use crm_sim::layouts::revisions;
-    use crm_sim::trace::Trace;
-    use crm_sim::world::World;
+    use crate::catalogue::LAYOUTS;
 
     #[test]
     fn the_same_seed_draws_the_same_plan_and_every_kind_is_drawn() {
@@ -393,30 +390,5 @@ mod tests {
             kinds.extend(plan.faults.iter().map(|fault| fault.kind.name()));
         }
         assert!(kinds.len() >= 18, "{kinds:?}");
-    }
-
-    /// Otherwise a campaign would not test mixed versions.
-    #[test]
-    fn clusters_of_both_releases_are_drawn_and_upgraded() {
-        let (mut mixed, mut upgrades) = (0, 0);
-        // The first release cannot read a layout with needs, a witness store, or `wait_for`.
-        let newer =
-            [catalogue::PAIR_PROXY, catalogue::TRIO_NEEDS, revisions::QUORUM, revisions::MIXED];
-        let mut known = LAYOUTS.to_vec();
-        known.retain(|it| !it.store && !newer.map(Some).contains(&it.file));
-        for seed in 0..1000 {
-            let plan = draw(seed, known[seed as usize % known.len()], None);
-            let count =
-                plan.faults.iter().filter(|f| matches!(f.kind, Kind::Upgrade { .. })).count();
-            let world = World::new(plan, Trace::default()).expect("a world");
-            if world.machines.iter().any(|machine| machine.former) {
-                mixed += 1;
-                upgrades += count;
-            }
-            if mixed > 100 && upgrades > 50 {
-                return;
-            }
-        }
-        panic!("only {mixed} mixed clusters and {upgrades} upgrades");
     }
 }

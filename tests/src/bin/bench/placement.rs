@@ -56,7 +56,6 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         everywhere: Vec::new(),
         operate_only: Vec::new(),
         reset_connections: Default::default(),
-        newer: None,
         risks: Vec::new(),
         readiness: Default::default(),
     };

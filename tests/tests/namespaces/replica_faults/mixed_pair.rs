@@ -1,10 +1,9 @@
-//! Rolling upgrades of a pair, and the way back. `CRM_RELEASED` names the program of 0.5.0, under
-//! which the OCF agents ran it, and `CRM_RELEASED_0_6` that of 0.6.0, which kept no log for Redis.
+//! Rolling upgrades of a pair, and the way back. `CRM_RELEASED` names the program of 0.6.0, which
+//! kept no log for Redis.
 
 use super::servers::{Break, Kind};
 use super::{LIMIT, Link, Step, Trial};
 use crate::support::{Agent, TWO, pids, wait_whole};
-use crm_core::data::replication::Server;
 use crm_core::model::SyncMode;
 use crm_tests::namespaces::{Options, crm_program};
 use std::path::{Path, PathBuf};
@@ -23,48 +22,19 @@ impl Trial {
     }
 }
 
-fn released_pair(variable: &str, kind: Kind, agent: Agent, settings: &str) -> (Trial, PathBuf) {
-    let released = PathBuf::from(std::env::var_os(variable).expect("use `tests/run replicas`"));
+fn released_pair(kind: Kind, agent: Agent, settings: &str) -> (Trial, PathBuf) {
+    let released =
+        PathBuf::from(std::env::var_os("CRM_RELEASED").expect("use `tests/run replicas`"));
     let mut options = Options::new(TWO, 1);
     options.program = Some(released.clone());
     (Trial::on(kind.install_with(options, agent, settings), kind, agent), released)
-}
-
-fn there_and_back(kind: Kind, order: [&str; 2]) {
-    let settings = "appendonly yes\nappendfsync always\nrepl-diskless-sync-delay 0\n";
-    let (mut trial, released) = released_pair("CRM_RELEASED", kind, Agent::OcfName, settings);
-    trial.wait_replica("beta", LIMIT);
-
-    let present = crm_program();
-    let steps = [Step::Migrate, Step::ReplicaCrash, Step::Migrate, Step::Restart];
-    for node in order {
-        trial.change_program(node, &present);
-        steps.into_iter().for_each(|step| trial.take(step, Link::Connected));
-    }
-
-    // The laboratory's first process reaps nothing, and the OCF agent would wait for a zombie.
-    trial.lab.node("beta").crm(&["standby", "beta"]);
-    trial.wait("its server stops", LIMIT, |_| {
-        trial.service().copies[&"beta".into()].server == Server::Stopped
-    });
-    trial.lab.node_mut("beta").upgrade(&released);
-    wait_whole(&trial.lab);
-    trial.lab.node("beta").crm(&["online", "beta"]);
-    [Step::Migrate; 2].into_iter().for_each(|step| trial.take(step, Link::Connected));
-}
-
-#[test]
-#[ignore = "takes minutes: tests/run replicas"]
-fn mariadb_switches_over_between_the_releases() {
-    there_and_back(Kind::Mariadb, ["beta", "alpha"]);
-    there_and_back(Kind::Mariadb, ["alpha", "beta"]);
 }
 
 #[test]
 #[ignore = "takes minutes: tests/run replicas"]
 fn mariadb_servers_that_0_6_0_has_started_get_their_options_and_lose_no_row() {
     let (kind, agent) = (Kind::Mariadb, Agent::BuiltIn(SyncMode::On));
-    let (mut trial, _) = released_pair("CRM_RELEASED_0_6", kind, agent, "");
+    let (mut trial, _) = released_pair(kind, agent, "");
     trial.wait_replica("beta", LIMIT);
 
     let query = "SELECT @@global.binlog_format, @@rpl_semi_sync_master_wait_point";
@@ -83,17 +53,10 @@ fn mariadb_servers_that_0_6_0_has_started_get_their_options_and_lose_no_row() {
 
 #[test]
 #[ignore = "takes minutes: tests/run replicas"]
-fn redis_switches_over_between_the_releases() {
-    there_and_back(Kind::Redis, ["beta", "alpha"]);
-    there_and_back(Kind::Redis, ["alpha", "beta"]);
-}
-
-#[test]
-#[ignore = "takes minutes: tests/run replicas"]
 fn redis_keeps_every_row_through_an_upgrade_from_0_6_0_with_and_without_a_log() {
     for (settings, order) in [("", ["beta", "alpha"]), ("appendonly yes\n", ["alpha", "beta"])] {
         let (kind, agent) = (Kind::Redis, Agent::BuiltIn(SyncMode::Off));
-        let (mut trial, released) = released_pair("CRM_RELEASED_0_6", kind, agent, settings);
+        let (mut trial, released) = released_pair(kind, agent, settings);
         trial.wait_replica("beta", LIMIT);
 
         // The second upgrade finds the log that the first one has left, and a newer snapshot.

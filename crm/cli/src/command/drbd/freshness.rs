@@ -4,7 +4,7 @@ use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::setup_checks::drbd_host::promoted_by;
 use crm_collections::SortedMap;
-use crm_core::data::compat::status::mark_reason;
+use crm_core::data::stale_mark::mark_reason;
 use crm_drbd::eligibility::eligibility;
 use crm_drbd::state::{Connection, Disk, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource};

@@ -15,8 +15,8 @@ use crate::steps::wait::{Progress, wait};
 use crm_api::Exit;
 use crm_api::replication::{rollback, state};
 use crm_core::data::command::ServiceStep;
-use crm_core::data::compat::status::mark_reason;
 use crm_core::data::replication::PRIMARY;
+use crm_core::data::stale_mark::mark_reason;
 use std::time::Duration;
 
 /// A standby replays all received changes before it becomes the primary.
@@ -33,7 +33,7 @@ pub(crate) fn run(
         ServiceCommand::Status { service, json: true } => output.json(&open(&service)?.status()?),
         ServiceCommand::Status { service, json: false } => {
             let mut subject = open(&service)?;
-            output.text(&managed(&subject.status()?, &subject.session.background()))
+            output.text(&managed(&subject.status()?, &subject.session.background()?))
         }
         ServiceCommand::Restart(args) => restart::run(open(&args.service)?, &args, output),
         ServiceCommand::Rejoin { service, node, consent } => {

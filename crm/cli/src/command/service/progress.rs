@@ -44,7 +44,7 @@ pub(super) fn until_ready(
             });
         }
 
-        let (background, now) = (subject.session.background(), Instant::now());
+        let (background, now) = (subject.session.background()?, Instant::now());
         for node in nodes {
             let text = state_with_progress(&subject.service.id, &seen, node, &background);
             let watched = watched.entry(node.clone()).or_default();

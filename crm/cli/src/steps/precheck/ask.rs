@@ -4,7 +4,7 @@ use crate::args::NodePaths;
 use crate::slow_work::with_progress;
 use crm_api::{ApiError, Client, Refusal, Reply, Request};
 use crm_collections::SortedMap;
-use crm_core::data::readiness::{PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings};
+use crm_core::data::readiness::{Precheck, PrecheckAnswer, PrecheckFindings};
 use crm_core::data::status::{NodeState, Status};
 use crm_core::types::id::{GroupId, NodeId};
 use serde::Serialize;
@@ -30,7 +30,6 @@ pub(super) struct NodeCheck {
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Unchecked {
     Offline,
-    OlderRelease,
     NotPermitted,
     NoAnswer,
 }
@@ -39,7 +38,6 @@ impl fmt::Display for Unchecked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Unchecked::Offline => "it is not online",
-            Unchecked::OlderRelease => "it or this node runs an older release",
             Unchecked::NotPermitted => "only a user who may make the change can have it checked",
             Unchecked::NoAnswer => "its checks did not end in time",
         })
@@ -87,9 +85,6 @@ fn ask(
     if !matches!(state, Some(NodeState::Online | NodeState::Joining)) {
         return Err(Unchecked::Offline);
     }
-    if status.versions.get(node) < Some(&PRECHECK_MINOR) {
-        return Err(Unchecked::OlderRelease);
-    }
 
     let request = Request::Precheck { node: node.clone(), precheck: Box::new(question.clone()) };
     let reply = Client::connect(place.socket()).and_then(|mut client| {
@@ -100,9 +95,6 @@ fn ask(
         Ok(Reply::Precheck(answer)) => Ok(answer),
         Err(ApiError::Problem(it)) if it.kind == Refusal::NotPermitted => {
             Err(Unchecked::NotPermitted)
-        }
-        Err(ApiError::Problem(it)) if it.kind == Refusal::BadRequest => {
-            Err(Unchecked::OlderRelease)
         }
         _ => Err(Unchecked::NoAnswer),
     }

@@ -23,15 +23,15 @@ fn every_probe_has_an_address_without_dns() {
 }
 
 #[test]
-fn only_a_map_is_a_health_check_and_it_needs_version_4() {
+fn only_a_map_is_a_health_check() {
     let with = |check: &str| {
         let resource = format!("process: {{command: x, stateless: true, check: {check}}}");
         let cluster = cluster(&format!("groups: {{g: {{resources: [{resource}]}}}}"));
         let resource = &cluster.groups[0].resources[0];
         let probe = resource.check.as_ref().map(|check| check.probe.clone());
-        (resource.params.contains_key("check"), probe, cluster.newer.map(|newer| newer.minor))
+        (resource.params.contains_key("check"), probe)
     };
-    assert_eq!(with("y"), (true, None, None));
+    assert_eq!(with("y"), (true, None));
     let probe = Probe::Command { command: "y".into(), user: None };
-    assert_eq!(with("{command: y}"), (false, Some(probe), Some(4)));
+    assert_eq!(with("{command: y}"), (false, Some(probe)));
 }

@@ -22,13 +22,13 @@ fn the_devices_under_all_share_a_level_and_its_time() {
         |node: &str| cluster.fencing.levels(&node.into()).map(<[_]>::len).collect::<Vec<_>>();
     assert_eq!((sizes("a"), sizes("b")), (vec![1, 2], vec![2]));
     assert_eq!(cluster.fencing.longest(&"a".into()), Span::secs(40));
-    assert_eq!(cluster.newer.unwrap().minor, 4);
 }
 
 #[test]
 fn a_parameter_that_is_called_all_stays_a_parameter() {
     let text = fencing("{agent: command, command: x, all: yes}", &pdu(1, 2));
-    assert_eq!(parse(&format!("cluster: x\n{text}")).unwrap().newer, None);
+    let cluster = parse(&format!("cluster: x\n{text}")).unwrap();
+    assert_eq!(Vec::from_iter(cluster.fencing.levels(&"a".into()).map(<[_]>::len)), [1]);
 }
 
 #[test]

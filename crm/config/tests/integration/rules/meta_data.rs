@@ -56,7 +56,6 @@ fn a_node_without_the_agent_reads_the_committed_text_alike() {
     // An OCF agent's timeouts are minimums.
     let times = listener.timeouts;
     assert_eq!((times.start, times.stop), (Span::secs(120), Span::secs(60)));
-    assert_eq!(cluster.newer.map(|newer| newer.minor), Some(4));
     assert!(!checked.committed.contains("HELP"));
     // That node can apply a change, too, and still checks it.
     let replace = |new| check_replacement(&text(&[new]), &checked.committed, &NoCatalog);

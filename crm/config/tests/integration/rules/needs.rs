@@ -13,18 +13,13 @@ fn text(service: &str, group: &str) -> String {
 const HAPROXY: &str = "agent: systemd:haproxy";
 
 #[test]
-fn a_proxy_pair_is_read_and_needs_the_newest_protocol() {
+fn a_proxy_pair_is_read() {
     let service = format!("{HAPROXY}, check: {{http: \"http://127.0.0.1:8404/health\"}}");
     let group = "needs: [proxy, uplink], prefer: a, failback: auto, failback_delay: 30s";
     let cluster = crm_config::parse(&format!("cluster: x\n{}", text(&service, group))).unwrap();
     assert!(cluster.services.is_empty() && cluster.everywhere[0].resources[0].check.is_some());
     assert_eq!(cluster.groups[0].needs, ["proxy", "uplink"]);
     assert_eq!(cluster.groups[0].failback_delay.as_millis(), 30_000);
-
-    let alone = format!(
-        "cluster: x\n{NODES}fencing: none\nservices: {{p: {{kind: everywhere, {HAPROXY}}}}}"
-    );
-    assert_eq!(crm_config::parse(&alone).unwrap().newer.map(|newer| newer.minor), Some(4));
 }
 
 #[test]

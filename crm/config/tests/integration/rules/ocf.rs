@@ -4,23 +4,23 @@ use crate::rules::{NODES, errors, warnings};
 use crm_config::parse;
 
 #[test]
-fn an_ocf_agent_is_managed_only_with_sync_off_and_by_upgraded_nodes() {
+fn an_ocf_agent_is_managed_only_with_sync_off() {
     let text = |keys: &str| {
         format!("{NODES}fencing: none\nservices: {{kv: {{agent: ocf:heartbeat:{keys}}}}}\n")
     };
     let read = |keys: &str| {
         let cluster = parse(&format!("cluster: x\n{}", text(keys))).unwrap();
-        (cluster.managed().count(), cluster.newer.as_ref().map(|newer| newer.minor))
+        cluster.managed().count()
     };
-    assert_eq!(read("redis"), (0, None));
-    assert_eq!(read("redis, sync: off"), (1, Some(5)));
+    assert_eq!(read("redis"), 0);
+    assert_eq!(read("redis, sync: off"), 1);
     let loses_writes = |keys| warnings(&text(keys)).concat().contains("can lose acknowledged");
     assert!(loses_writes("Stateful, sync: off") && !loses_writes("redis, sync: off"));
     assert!(
         errors(&text("Stateful, sync: off, max_lag: 1MiB")).concat().contains("cannot be limited")
     );
-    assert_eq!(read("redis, sync: off, max_lag: 1MiB"), (1, Some(8)));
-    assert_eq!(read("mysql, sync: off"), (1, Some(5)));
+    assert_eq!(read("redis, sync: off, max_lag: 1MiB"), 1);
+    assert_eq!(read("mysql, sync: off"), 1);
     for refused in ["galera, sync: off", "mariadb, sync: off"] {
         assert!(errors(&text(refused)).concat().contains("cannot run the managed service"));
     }
@@ -42,18 +42,17 @@ fn instance_names_are_unique_and_agents_that_need_pacemaker_are_named() {
         cluster.risks.iter().filter(|it| it.what.contains("only with Pacemaker")).count(),
         1
     );
-    assert_eq!(cluster.newer.map(|newer| newer.minor), Some(5));
 }
 
 #[test]
-fn a_managed_mariadb_needs_upgraded_nodes_and_waits_for_one_standby_only() {
+fn a_managed_mariadb_waits_for_one_standby_only() {
     let text = |keys: &str| {
         let nodes = NODES.replace("}}\n", "}, c: {links: [10.0.0.3, 10.1.0.3]}}\n");
         format!("{nodes}fencing: none\nservices: {{db: {{agent: mysql, datadir: /d, {keys}}}}}\n")
     };
     for keys in ["nodes: [a, b]", "sync: off"] {
         let cluster = parse(&format!("cluster: x\n{}", text(keys))).unwrap();
-        assert_eq!(cluster.newer.map(|newer| newer.minor), Some(8), "{keys}");
+        assert_eq!(cluster.managed().count(), 1, "{keys}");
     }
     assert!(errors(&text("sync: required")).concat().contains("with `sync: required`"));
 }

@@ -28,15 +28,12 @@ fn with(usual: &str, typed: &str) -> String {
 }
 
 #[test]
-fn unambiguous_spellings_give_the_same_model_and_need_upgraded_nodes() {
+fn unambiguous_spellings_give_the_same_model() {
     let model = |text: &str| {
         let checked = check("x", text, &NoCatalog);
-        let mut cluster: Cluster =
-            checked.cluster.unwrap_or_else(|| panic!("{:?}", checked.diagnostics));
-        (cluster.newer.take().map(|newer| newer.minor), cluster)
+        checked.cluster.unwrap_or_else(|| panic!("{:?}", checked.diagnostics))
     };
-    let (minor, expected) = model(USUAL);
-    assert!(minor < Some(4));
+    let expected: Cluster = model(USUAL);
     for (usual, typed) in [
         ("voter: true", "voter: yes"),
         ("voter: true", "voter: True"),
@@ -50,9 +47,9 @@ fn unambiguous_spellings_give_the_same_model_and_need_upgraded_nodes() {
         ("Dummy\n", "Dummy\n---"),
         ("Dummy\n", "Dummy\r\n--- # end\r\n\r\n# more\r\n"),
     ] {
-        assert_eq!(model(&with(usual, typed)), (Some(4), expected.clone()), "{typed}");
+        assert_eq!(model(&with(usual, typed)), expected, "{typed}");
     }
-    assert_eq!(model(&format!("---\n{USUAL}")), (minor, expected));
+    assert_eq!(model(&format!("---\n{USUAL}")), expected);
     let limits = outage_limits(&with("only_preferred: false", "max_outage: 10 sec"));
     assert_eq!(limits[&"web".into()], Span::secs(10));
 }

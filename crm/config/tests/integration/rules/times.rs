@@ -19,22 +19,19 @@ fn heartbeat_style_timing_keys_are_enough() {
 #[test]
 fn omitted_times_are_derived_from_the_given_one() {
     let two = format!("cluster: x\n{NODES}fencing: none\n");
-    // The last column: whether the first release refuses it, so that it has to wait for the last
-    // node that is upgraded.
-    for (written, keepalive, warntime, deadtime, newer) in [
-        ("deadtime: 100ms", 20, 60, 100, Some("heartbeat/deadtime")),
-        ("deadtime: 300ms", 60, 180, 300, None),
-        ("deadtime: 40ms", 10, 25, 40, Some("heartbeat/deadtime")),
-        ("deadtime: 600ms", 200, 500, 600, None),
-        ("deadtime: 10s", 200, 500, 10_000, None),
-        ("warntime: 100ms", 40, 100, 1000, Some("heartbeat/warntime")),
-        ("warntime: 5s", 200, 5000, 10_000, Some("heartbeat/warntime")),
-        ("deadtime: 200ms, warntime: 50ms", 20, 50, 200, Some("heartbeat/deadtime")),
-        ("keepalive: 1s", 1000, 2500, 4000, None),
+    for (written, keepalive, warntime, deadtime) in [
+        ("deadtime: 100ms", 20, 60, 100),
+        ("deadtime: 300ms", 60, 180, 300),
+        ("deadtime: 40ms", 10, 25, 40),
+        ("deadtime: 600ms", 200, 500, 600),
+        ("deadtime: 10s", 200, 500, 10_000),
+        ("warntime: 100ms", 40, 100, 1000),
+        ("warntime: 5s", 200, 5000, 10_000),
+        ("deadtime: 200ms, warntime: 50ms", 20, 50, 200),
+        ("keepalive: 1s", 1000, 2500, 4000),
     ] {
         let text = format!("{two}heartbeat: {{{written}}}\n");
         let cluster = parse(&text).unwrap_or_else(|error| panic!("{written}: {error}"));
-        assert_eq!(cluster.newer.as_ref().map(|newer| newer.what.as_str()), newer, "{written}");
         let timing = cluster.timing;
         let found = [timing.keepalive, timing.warntime, timing.deadtime];
         assert_eq!(found, [keepalive, warntime, deadtime].map(Span::millis), "{written}");

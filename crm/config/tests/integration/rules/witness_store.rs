@@ -22,7 +22,6 @@ fn a_store_is_a_third_vote_that_lets_watchdogs_protect_data() {
         let cluster = checked.cluster.unwrap_or_else(|| panic!("{:?}", checked.diagnostics));
         assert_eq!(budget(&cluster)[0].protection, Protection::Watchdog);
         assert_eq!((cluster.witness, cluster.timing.lease), (None, Span::secs(5)));
-        assert_eq!(cluster.newer.map(|newer| newer.minor), Some(4));
     }
     let cluster = parse(&format!("cluster: x\n{}", with(ETCD))).unwrap();
     let Some(WitnessStore::Etcd(etcd)) = cluster.witness_store else { panic!("no etcd") };

@@ -8,8 +8,8 @@ use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor};
 #[derive(Debug)]
 pub(super) struct Reader<'de> {
     bytes: &'de [u8],
-    /// Newer fields follow those of version 2.
-    grows: bool,
+    /// Tagged fields follow the fixed ones.
+    is_tagged: bool,
 }
 
 fn error(text: &str) -> Error {
@@ -17,8 +17,8 @@ fn error(text: &str) -> Error {
 }
 
 impl<'de> Reader<'de> {
-    pub(super) fn new(bytes: &'de [u8], grows: bool) -> Reader<'de> {
-        Reader { bytes, grows }
+    pub(super) fn new(bytes: &'de [u8], is_tagged: bool) -> Reader<'de> {
+        Reader { bytes, is_tagged }
     }
 
     pub(super) fn left(&self) -> usize {
@@ -285,7 +285,7 @@ impl<'de> de::MapAccess<'de> for Parts<'_, 'de> {
     }
 }
 
-/// Fields of a structure: those of version 2, then the newer ones that are there.
+/// Fields of a structure: the fixed ones, then the tagged ones that are there.
 struct Fields<'a, 'de> {
     reader: &'a mut Reader<'de>,
     next: usize,
@@ -300,7 +300,7 @@ struct Fields<'a, 'de> {
 impl<'de> Fields<'_, 'de> {
     /// The newer field that comes next in the bytes.
     fn peek(&mut self) -> Result<Option<(usize, &'de [u8])>, Error> {
-        if self.newer.is_none() && !self.ended && self.reader.grows {
+        if self.newer.is_none() && !self.ended && self.reader.is_tagged {
             let number = self.reader.length()?;
             let Some(number) = number.checked_sub(1) else {
                 self.ended = true;

@@ -4,7 +4,7 @@ use super::*;
 use crm_collections::SortedMap;
 use serde::de::DeserializeOwned;
 
-mod three {
+mod older {
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ mod three {
     }
 }
 
-mod four {
+mod newer {
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -43,9 +43,8 @@ mod four {
             #[serde(default)]
             more: u8,
         },
-        /// From here on of version 4; [`shapes`] says so, and names the substitute for this kind.
+        /// Of the highest version, as [`shapes`] says.
         Third,
-        Fourth,
     }
 
     #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -81,49 +80,47 @@ fn read<T: DeserializeOwned>(bytes: &[u8], grows: bool) -> T {
     read_all(bytes, grows).expect("read")
 }
 
-fn full() -> four::Stamp {
-    let grown = four::Grown { number: 5, words: vec!["a".into()], third: true, later: 9 };
-    let word = Some(four::Word::Second { number: 1, more: 2 });
-    four::Stamp { epoch: 300, version: 7, grown: [(1, grown)].into(), word }
+fn full() -> newer::Stamp {
+    let grown = newer::Grown { number: 5, words: vec!["a".into()], third: true, later: 9 };
+    let word = Some(newer::Word::Second { number: 1, more: 2 });
+    newer::Stamp { epoch: 300, version: 7, grown: [(1, grown)].into(), word }
 }
 
 #[test]
 fn older_version_reads_known_fields_and_skips_the_rest() {
-    let bytes = write(&full(), 4);
-    assert_eq!(read::<four::Stamp>(&bytes, true), full());
-    let grown = three::Grown { number: 5, words: vec!["a".into()] };
-    let word = Some(three::Word::Second { number: 1 });
-    let known = three::Stamp { epoch: 300, version: 7, grown: [(1, grown)].into(), word };
-    assert_eq!(read::<three::Stamp>(&bytes, true), known);
+    let bytes = write(&full(), MINOR_HIGHEST);
+    assert_eq!(read::<newer::Stamp>(&bytes, true), full());
+    let grown = older::Grown { number: 5, words: vec!["a".into()] };
+    let word = Some(older::Word::Second { number: 1 });
+    let known = older::Stamp { epoch: 300, version: 7, grown: [(1, grown)].into(), word };
+    assert_eq!(read::<older::Stamp>(&bytes, true), known);
     // And the other way round: a missing field has its default.
-    let newer: four::Stamp = read(&write(&known, 3), true);
+    let newer: newer::Stamp = read(&write(&known, MINOR_LOWEST), true);
     assert_eq!((newer.epoch, newer.grown[&1].later), (300, 0));
 }
 
 #[test]
-fn version_2_is_sent_only_its_own_fields() {
-    assert_eq!(write(&full(), 2), postcard::to_vec(&(300u64, 7u64)).expect("postcard"));
-    let old: four::Stamp = read(&write(&full(), 2), false);
-    assert_eq!(old, four::Stamp { epoch: 300, version: 7, ..four::Stamp::default() });
+fn the_untagged_form_has_only_the_fixed_fields() {
+    assert_eq!(write(&full(), MINOR_UNTAGGED), [0xac, 2, 7]);
+    let old: newer::Stamp = read(&write(&full(), MINOR_UNTAGGED), false);
+    assert_eq!(old, newer::Stamp { epoch: 300, version: 7, ..newer::Stamp::default() });
 }
 
 #[test]
 fn a_value_needs_the_version_of_the_newest_field_that_is_not_at_its_default() {
-    let mut stamp = four::Stamp::default();
-    assert_eq!(needs(&stamp), Ok(2));
-    stamp.grown.insert(0, four::Grown { number: 1, ..four::Grown::default() });
-    assert_eq!(needs(&stamp), Ok(3));
-    stamp.grown.insert(0, four::Grown { later: 1, ..four::Grown::default() });
-    assert_eq!(needs(&stamp), Ok(4));
+    let mut stamp = newer::Stamp::default();
+    stamp.grown.insert(0, newer::Grown { number: 1, ..newer::Grown::default() });
+    assert_eq!(needs(&stamp), Ok(MINOR_LOWEST));
+    stamp.grown.insert(0, newer::Grown { later: 1, ..newer::Grown::default() });
+    assert_eq!(needs(&stamp), Ok(MINOR_HIGHEST));
 }
 
 #[test]
-fn older_node_is_sent_a_fallback_variant_or_nothing() {
-    let decoded: three::Word = read(&write(&four::Word::Third, 3), true);
-    assert_eq!(decoded, three::Word::First);
-    assert_eq!(read::<four::Word>(&write(&four::Word::Third, 4), true), four::Word::Third);
-    let error = four::Word::Fourth.serialize(&mut Writer::new(3)).expect_err("no word for it");
-    assert_eq!(error.to_string(), "version 3 has no Word Fourth");
+fn a_newer_kind_is_not_written_for_an_older_node() {
+    let third = newer::Word::Third;
+    assert_eq!(read::<newer::Word>(&write(&third, MINOR_HIGHEST), true), third);
+    let error = Writer::of(&third, MINOR_LOWEST).expect_err("no word for it");
+    assert_eq!(error.to_string(), "version 8 has no Word Third");
 }
 
 /// A node that does not coordinate shows what the coordinator answered, also of services of which

@@ -1,8 +1,6 @@
-//! The encoder. It writes the fields of version 2 as `postcard` does, and each newer field with its
-//! number and length.
+//! The encoder. It writes the fixed fields in place, and each other one with its number and length.
 
-use super::{Error, shapes};
-use crate::data::packet::MINOR_LOWEST;
+use super::{Error, MINOR_UNTAGGED, shapes};
 use serde::ser::{self, Serialize};
 
 /// Room for the most common packet.
@@ -18,12 +16,17 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new(minor: u8) -> Writer {
-        Writer { bytes: Vec::with_capacity(HEARTBEAT_BYTES), minor, needs: MINOR_LOWEST }
+        Writer { bytes: Vec::with_capacity(HEARTBEAT_BYTES), minor, needs: MINOR_UNTAGGED }
     }
 
-    /// Whether this version can carry newer fields.
-    pub(super) fn grows(&self) -> bool {
-        self.minor >= shapes::FIRST_GROWING
+    pub(super) fn of(value: &impl Serialize, minor: u8) -> Result<Writer, Error> {
+        let mut writer = Writer::new(minor);
+        value.serialize(&mut writer)?;
+        Ok(writer)
+    }
+
+    pub(super) fn is_tagged(&self) -> bool {
+        self.minor > MINOR_UNTAGGED
     }
 
     pub(super) fn needs(&self) -> u8 {
@@ -57,20 +60,14 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes the number of a kind, or of its older substitute. Returns false if its content must
-    /// be left out.
-    fn kind(&mut self, of: &str, number: u32, kind: &str) -> Result<bool, Error> {
+    fn kind(&mut self, of: &str, number: u32, kind: &str) -> Result<(), Error> {
         let since = shapes::since(of, "", number as usize);
-        self.needs = self.needs.max(since);
-        if since <= self.minor {
-            self.number(u128::from(number));
-            return Ok(true);
-        }
-        let Some(older) = shapes::instead(of, kind) else {
+        if since > self.minor {
             return Err(Error(format!("version {} has no {of} {kind}", self.minor)));
-        };
-        self.number(u128::from(older));
-        Ok(false)
+        }
+        self.needs = self.needs.max(since);
+        self.number(u128::from(number));
+        Ok(())
     }
 }
 
@@ -159,7 +156,7 @@ impl<'a> ser::Serializer for &'a mut Writer {
         number: u32,
         kind: &'static str,
     ) -> Result<(), Error> {
-        self.kind(of, number, kind).map(|_| ())
+        self.kind(of, number, kind)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(
@@ -177,7 +174,8 @@ impl<'a> ser::Serializer for &'a mut Writer {
         kind: &'static str,
         value: &T,
     ) -> Result<(), Error> {
-        if self.kind(of, number, kind)? { value.serialize(self) } else { Ok(()) }
+        self.kind(of, number, kind)?;
+        value.serialize(self)
     }
 
     fn serialize_seq(self, length: Option<usize>) -> Result<Self, Error> {
@@ -200,11 +198,8 @@ impl<'a> ser::Serializer for &'a mut Writer {
         kind: &'static str,
         _: usize,
     ) -> Result<Self, Error> {
-        if self.kind(of, number, kind)? {
-            Ok(self)
-        } else {
-            Err(Error(format!("{of} {kind} has content: a kind with named fields can be replaced")))
-        }
+        self.kind(of, number, kind)?;
+        Ok(self)
     }
 
     fn serialize_map(self, length: Option<usize>) -> Result<Self, Error> {
@@ -213,7 +208,7 @@ impl<'a> ser::Serializer for &'a mut Writer {
     }
 
     fn serialize_struct(self, of: &'static str, _: usize) -> Result<Fields<'a>, Error> {
-        Ok(Fields::new(self, of, "", true))
+        Ok(Fields::new(self, of, ""))
     }
 
     fn serialize_struct_variant(
@@ -223,8 +218,8 @@ impl<'a> ser::Serializer for &'a mut Writer {
         kind: &'static str,
         _: usize,
     ) -> Result<Fields<'a>, Error> {
-        let is_written = self.kind(of, number, kind)?;
-        Ok(Fields::new(self, of, kind, is_written))
+        self.kind(of, number, kind)?;
+        Ok(Fields::new(self, of, kind))
     }
 
     fn is_human_readable(&self) -> bool {
@@ -273,42 +268,32 @@ impl ser::SerializeMap for &mut Writer {
     }
 }
 
-/// The fields of one structure: those of version 2 in place, the newer ones behind them.
+/// The fields of one structure: the fixed ones in place, the tagged ones behind them.
 #[derive(Debug)]
 pub(super) struct Fields<'a> {
     writer: &'a mut Writer,
     of: &'static str,
     kind: &'static str,
-    /// False for a kind that was replaced by an older one.
-    is_written: bool,
     next: usize,
     fixed: usize,
     newer: Vec<u8>,
 }
 
 impl<'a> Fields<'a> {
-    fn new(
-        writer: &'a mut Writer,
-        of: &'static str,
-        kind: &'static str,
-        is_written: bool,
-    ) -> Fields<'a> {
+    fn new(writer: &'a mut Writer, of: &'static str, kind: &'static str) -> Fields<'a> {
         let fixed = shapes::fixed(of, kind);
-        Fields { writer, of, kind, is_written, next: 0, fixed, newer: Vec::new() }
+        Fields { writer, of, kind, next: 0, fixed, newer: Vec::new() }
     }
 
     fn field<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         let number = self.next;
         self.next += 1;
-        if !self.is_written {
-            return Ok(());
-        }
         if number < self.fixed {
             return value.serialize(&mut *self.writer);
         }
         let since = shapes::since(self.of, self.kind, number);
         let is_written = since <= self.writer.minor;
-        // A field that is left out is only inspected, so nothing in it needs a substitute.
+        // A field that is left out is only inspected, so it may hold any kind.
         let mut own = Writer::new(if is_written { self.writer.minor } else { u8::MAX });
         value.serialize(&mut own)?;
         // All zeros is the default: false, 0, or empty.
@@ -327,7 +312,7 @@ impl<'a> Fields<'a> {
     }
 
     fn finish(mut self) {
-        if self.is_written && self.writer.grows() {
+        if self.writer.is_tagged() {
             self.writer.bytes.append(&mut self.newer);
             self.writer.byte(0);
         }

@@ -7,9 +7,7 @@ mod resource_order;
 
 pub use order::{Findings, ReadinessInput, ReadinessOrder, Subject};
 pub(crate) use order::{service_commands, validate_commands};
-pub use precheck::{
-    PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings, PrecheckTask, precheck_limit,
-};
+pub use precheck::{Precheck, PrecheckAnswer, PrecheckFindings, PrecheckTask, precheck_limit};
 pub use report::{
     FileState, GroupFindings, LinkFinding, NodeFindings, Readiness, ReadinessFault,
     ReadinessReport, SetupFault, WatchdogFault,

@@ -8,12 +8,10 @@ use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The protocol version that knows prechecks.
-pub const PRECHECK_MINOR: u8 = 6;
 /// The time that a precheck has, besides the timeouts of its slowest group.
 const PRECHECK_MARGIN: Span = Span::secs(5);
 
-/// The least time for a precheck, and what a node of an earlier release allows.
+/// The least time for a precheck.
 const PRECHECK_LIMIT_MIN: Span = Span::secs(25);
 const PRECHECK_LIMIT_MAX: Span = Span::secs(3600);
 

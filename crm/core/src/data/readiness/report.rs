@@ -63,7 +63,7 @@ impl fmt::Display for Readiness {
                 })
             }
             Readiness::Pending => f.write_str("not checked yet"),
-            Readiness::Unsupported => f.write_str("not checked: it runs an older release"),
+            Readiness::Unsupported => f.write_str("not checked: it reports no results"),
             Readiness::NotReady { faults } => {
                 let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
                 write!(f, "not ready: {}", faults.join("; "))

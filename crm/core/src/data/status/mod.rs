@@ -3,12 +3,13 @@
 //! The coordinator's view is complete. Any other node asks the coordinator, and falls back on its
 //! own view. The field `complete` tells the two apart.
 //!
-//! Several facts appear twice: as text for people and for earlier releases, and as a typed value.
+//! Several facts appear twice: as text for people, and as a typed value.
 //! Code decides on the typed value only.
 
 pub mod event;
 mod needs;
 mod redundancy;
+pub(crate) mod sentences;
 mod standbys;
 
 mod reason;
@@ -21,7 +22,6 @@ pub use reason::{Exclusion, Obstacle, Reason, Reasons};
 pub use warning::Warning;
 
 use crate::data::checks::CheckFault;
-use crate::data::compat::status as compat;
 use crate::data::data_report::DataReport;
 use crate::data::guard::TakeoverTime;
 use crate::data::packet::GroupPhase;
@@ -155,9 +155,15 @@ impl Status {
         })
     }
 
+    /// Whether no node is known to speak an older protocol than this program.
+    #[must_use]
+    pub fn all_upgraded(&self) -> bool {
+        self.versions.values().all(|minor| *minor >= super::encoding::MINOR_HIGHEST)
+    }
+
     /// Adds a warning, unless the status has it already.
     pub fn warn(&mut self, warning: Warning) {
-        let text = compat::warning_text(&warning);
+        let text = warning.to_string();
         if !self.warnings.contains(&text) && !self.warning_details.contains(&warning) {
             self.warnings.push(text);
             self.warning_details.push(warning);
@@ -476,7 +482,7 @@ impl Verdict {
     #[must_use]
     pub fn excluded(node: NodeId, obstacle: Obstacle, colocated: Option<GroupId>) -> Verdict {
         let exclusion = Exclusion { node: node.clone(), obstacle, colocated };
-        let reason = compat::verdict_text(&exclusion);
+        let reason = sentences::verdict_text(&exclusion);
         Verdict { node, possible: false, reason, exclusion: Some(exclusion) }
     }
 }

@@ -130,7 +130,7 @@ pub enum Reason {
     /// What the owner reports of the group's resources.
     #[error("{text}")]
     Reported { text: String },
-    /// A clause from an earlier release.
+    /// A clause on which nothing decides.
     #[error("{text}")]
     Other { text: String },
     #[error(
@@ -206,7 +206,7 @@ pub enum Obstacle {
     ExternalFault { fault: String },
     #[error("cannot run it together with its colocated groups")]
     Colocation,
-    /// From an earlier release.
+    /// Never made. It keeps its place, because kinds are encoded by their positions.
     #[error("{text}")]
     Other { text: String },
     /// Unless it is `binding`, the node is still used when no better one is left.

@@ -114,7 +114,7 @@ pub enum Warning {
     /// The daemon found a wrong key, address or port.
     #[error("{reason}")]
     ConnectionFault { reason: String },
-    /// From an earlier release.
+    /// Stands in for a warning that some node could not decode.
     #[error("{text}")]
     Other { text: String },
     #[error("packets of node {node} arrive, but this node cannot open them")]

@@ -5,6 +5,5 @@ mod report;
 mod value;
 
 pub use io::{StoreAction, StoreAnswer, StoreFailure, StoreFault, StoreRequest, StoreVersion};
-pub(crate) use report::STORE_REPORT_MINOR;
 pub use report::{StoreReport, StoreWrite};
 pub use value::StoreValue;

@@ -5,9 +5,6 @@ use crate::types::id::{Digest, NodeId, StoreId};
 use crm_collections::SortedSet;
 use serde::{Deserialize, Serialize};
 
-/// The protocol version that added [`StoreReport`].
-pub(crate) const STORE_REPORT_MINOR: u8 = 5;
-
 /// The identity and the write counter of a value.
 pub type StoreWrite = (StoreId, u64);
 

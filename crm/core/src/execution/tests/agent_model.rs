@@ -46,7 +46,6 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
         operate_only: Vec::new(),
         reset_connections: Default::default(),
         planned: Default::default(),
-        newer: None,
         risks: Vec::new(),
         readiness: Default::default(),
     })

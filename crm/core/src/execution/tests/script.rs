@@ -264,7 +264,6 @@ pub(super) fn cluster(text: &str) -> Arc<Cluster> {
         operate_only: Vec::new(),
         reset_connections: Default::default(),
         planned: Default::default(),
-        newer: None,
         risks: Vec::new(),
         readiness: Default::default(),
     })

@@ -5,7 +5,7 @@
 //! copy is made the only valid one, as `crm promote --stale` would do.
 
 use crate::consensus::View;
-use crate::data::record::{COMPLETE_COPIES_MINOR, Record};
+use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
 use crate::data::status::event::EventData;
 use crate::membership::peer::ProofBy;
@@ -39,7 +39,6 @@ pub(crate) fn update_complete_copies(
         return;
     }
 
-    let may_add = scene.view.all_understand(COMPLETE_COPIES_MINOR);
     let groups =
         scene.cluster.replicated_groups().filter(|it| scene.cluster.managed_by(&it.id).is_none());
     for group in groups {
@@ -53,7 +52,7 @@ pub(crate) fn update_complete_copies(
         for (node, _) in nodes.iter().filter(|(_, it)| **it == NodeSituation::Online) {
             let is_leaving = next.intents.leaving.contains(node);
             match own_copy(scene, node, id) {
-                Some(OwnCopy::Eligible) if is_leaving && may_add && !next.is_stale(id, node) => {
+                Some(OwnCopy::Eligible) if is_leaving && !next.is_stale(id, node) => {
                     complete.insert(node.clone());
                 }
                 Some(OwnCopy::Eligible | OwnCopy::Incomplete) => drop(complete.remove(node)),

@@ -5,7 +5,7 @@
 //! disk that works. The owner cannot know that, because its reads never reach the other disk.
 
 use super::{Copies, Kept};
-use crate::data::data_report::{DETACH_MINOR, Successor};
+use crate::data::data_report::Successor;
 use crate::data::record::Record;
 use crate::outbox::Outbox;
 use crate::placement::{Placement, Stay};
@@ -106,8 +106,7 @@ fn frozen_on<'a>(scene: Scene<'_>, next: &'a Record, group: &GroupId) -> Option<
     let owner = next.owner(group)?;
     let report = scene.last_report(owner)?.groups.get(group)?;
     let is_frozen = report.frozen.is_some() && report.data.is_some();
-    (is_frozen && !next.intents.in_maintenance(group) && scene.view.all_understand(DETACH_MINOR))
-        .then_some(owner)
+    (is_frozen && !next.intents.in_maintenance(group)).then_some(owner)
 }
 
 /// Whether an operator wants the group elsewhere, or its owner has nothing left to lose. A failback

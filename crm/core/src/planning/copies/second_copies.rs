@@ -2,7 +2,7 @@
 //! of its node, and a change of the coordinator.
 
 use crate::data::packet::GroupPhase;
-use crate::data::record::{LASTING_FAULTS_MINOR, Record, SecondCopy};
+use crate::data::record::{Record, SecondCopy};
 use crate::model::{Fencing, Group};
 use crate::planning::scene::Scene;
 use crate::planning::voters::is_proved_reset;
@@ -10,10 +10,6 @@ use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
 
 pub(super) fn note_second_copies(scene: Scene<'_>, next: &mut Record) {
-    if !scene.view.all_understand(LASTING_FAULTS_MINOR) {
-        return;
-    }
-
     let may_run_twice = |group: &Group| {
         group.is_stateless()
             || (scene.cluster.fencing == Fencing::None && next.moves_on_silence(group))

@@ -19,19 +19,6 @@ use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crm_collections::SortedMap;
 
-/// The protocol version that knows the names of standbys and the progress of the log.
-const KNOWS_PROGRESS: u8 = 4;
-/// The protocol version that knows [`Ledger::published`].
-const KNOWS_PUBLISHED: u8 = 5;
-/// The protocol version that knows [`Ledger::interrupted`] and [`Ledger::final_position`].
-const KNOWS_INTERRUPTIONS: u8 = 6;
-/// The protocol version that knows [`Ledger::data_positions`] and [`CopyReport::republished`].
-const KNOWS_DATA_POSITIONS: u8 = 7;
-/// The protocol version that knows [`Ledger::shutdown_point`].
-const KNOWS_SHUTDOWN_POINT: u8 = 8;
-/// The protocol version that knows [`Ledger::left_unpromoted`].
-const KNOWS_UNPROMOTED: u8 = 9;
-
 /// Brings the ledgers up to date, and returns for the group of each service which nodes may get it.
 pub(crate) fn elect_primaries(
     scene: Scene<'_>,
@@ -67,33 +54,26 @@ pub(crate) fn elect_primaries(
         let copies: CopyReports<'_> =
             service.nodes.iter().filter(online).map(|node| (node, copy(node))).collect();
 
-        let upgraded = view.all_understand(KNOWS_PROGRESS);
         let mut notices = Vec::from_iter(note_rollback(next, service, &copies));
-        if view.all_understand(KNOWS_DATA_POSITIONS) {
-            note_republished(next, service, &copies);
-            notices.extend(check_chosen_position(next, service, &copies));
-            notices.extend(check_data_positions(next, service, &copies, nodes));
-        }
+        note_republished(next, service, &copies);
+        notices.extend(check_chosen_position(next, service, &copies));
+        notices.extend(check_data_positions(next, service, &copies, nodes));
         unmark_only_primary(next, service, &copies);
-        let reported = note_primary_report(next, service, &copies, nodes, lagging, upgraded);
+        let reported = note_primary_report(next, service, &copies, nodes, lagging);
         if reported.is_some() {
             unmark_standbys(next, service);
         }
-        if reported.is_some() && view.all_understand(KNOWS_PUBLISHED) {
+        if reported.is_some() {
             note_published(next, service, &copies);
         }
-        if view.all_understand(KNOWS_INTERRUPTIONS) {
-            if reported.is_some()
-                && let Some(ledger) = next.ledgers.get_mut(&service.id)
-            {
-                note_interruptions(ledger, service, |node| *copies.get(node)?, next.stamp);
-            }
-            note_primary_stop(next, service, &copies);
-            replace_broken_primary(next, service, &copies);
+        if reported.is_some()
+            && let Some(ledger) = next.ledgers.get_mut(&service.id)
+        {
+            note_interruptions(ledger, service, |node| *copies.get(node)?, next.stamp);
         }
-        if view.all_understand(KNOWS_SHUTDOWN_POINT) {
-            note_last_report(view, next, service, &copies);
-        }
+        note_primary_stop(next, service, &copies);
+        replace_broken_primary(next, service, &copies);
+        note_last_report(view, next, service, &copies);
         notices.extend(reported.unwrap_or_default());
         events.extend(notices.into_iter().map(|data| Event::from(data).group(&service.group_id())));
         elections.insert(service.group_id(), elect(next, service, copies, nodes, to_reboot));
@@ -292,7 +272,7 @@ fn note_last_report(
     let is_final = primary.server == Server::Stopped
         && ledger.defect(primary).is_none()
         && next.intents.leaving.contains(&ledger.primary);
-    let is_unpromoted = primary.is_unpromoted() && view.all_understand(KNOWS_UNPROMOTED);
+    let is_unpromoted = primary.is_unpromoted() && view.all_upgraded();
     match is_final {
         true => ledger.keep_last_report(primary, is_unpromoted),
         false => ledger.forget_last_report(),
@@ -309,11 +289,9 @@ pub(crate) fn note_chosen_positions(scene: Scene<'_>, next: &mut Record) {
 
         let copy = scene.report_of(chosen).and_then(|report| report.copies.get(id));
         let standby = copy.filter(|copy| copy.server == Server::Standby);
-        if scene.view.all_understand(KNOWS_DATA_POSITIONS) {
-            // A Redis may be set to refuse all reads while it has no primary.
-            let reported = standby.and_then(|copy| copy.data_position);
-            ledger.expect_position(reported.or(ledger.data_positions.get(chosen).copied()));
-        }
+        // A Redis may be set to refuse all reads while it has no primary.
+        let reported = standby.and_then(|copy| copy.data_position);
+        ledger.expect_position(reported.or(ledger.data_positions.get(chosen).copied()));
 
         let standby = standby.filter(|copy| copy.log().is_some());
         let (Some(standby), Some(progress)) = (standby, &mut ledger.progress) else { continue };

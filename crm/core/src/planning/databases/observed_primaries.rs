@@ -3,7 +3,7 @@
 use super::Situations;
 use crate::data::packet::{GroupPhase, RoleReport};
 use crate::data::primary_history::{
-    PRIMARY_HISTORY_MINOR, PrimaryHistory, STALE_PRIMARY, Standing, WAS_PRIMARY_ATTRIBUTE,
+    PrimaryHistory, STALE_PRIMARY, Standing, WAS_PRIMARY_ATTRIBUTE,
 };
 use crate::data::record::{GrantState, Record};
 use crate::model::{Cluster, Service, ServiceKind};
@@ -31,7 +31,7 @@ impl Rivals {
     ) {
         let timers = std::mem::take(&mut self.stale_at);
         let mut before = std::mem::take(&mut next.primaries);
-        if before.is_empty() && !scene.view.all_understand(PRIMARY_HISTORY_MINOR) {
+        if before.is_empty() && !scene.view.all_upgraded() {
             return;
         }
 

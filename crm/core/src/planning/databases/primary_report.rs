@@ -18,7 +18,6 @@ pub(super) fn note_primary_report(
     copies: &CopyReports<'_>,
     nodes: &Situations,
     lagging: &Replicas,
-    upgraded: bool,
 ) -> Option<Vec<EventData>> {
     let group = service.group_id();
     let grant = next.grants.get(&group).filter(|grant| grant.state == GrantState::Held)?;
@@ -31,12 +30,12 @@ pub(super) fn note_primary_report(
     if ledger.term() == Term::Opening {
         events.push(note_promotion(ledger, service, copies, primary, next.stamp)?);
     }
-    if upgraded && ledger.progress.is_none() {
+    if ledger.progress.is_none() {
         ledger.progress = primary.log().map(|written| Progress::new(next.stamp, written));
     }
 
     let runs = |copy: &CopyReport| matches!(copy.server, Server::Standby | Server::Unknown);
-    let names_standbys = upgraded && Rule::StandbyIsIdentified.holds();
+    let names_standbys = Rule::StandbyIsIdentified.holds();
     if names_standbys {
         for node in &service.nodes {
             // A standby that runs under its node's name is not restarted just for a new one.

@@ -7,7 +7,6 @@ use super::order::gaining_groups;
 use super::renames::{carry_grant, carry_intents, renamed_groups};
 use crate::consensus::View;
 use crate::data::command::{Outcome, refused};
-use crate::data::config_change::{CHANGES_MINOR, WAITING_EDITS_MINOR};
 use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::placement::removed_resources;
@@ -27,13 +26,13 @@ pub(crate) fn check_change(
     let mut next = record.clone();
     carry_over(view, &mut next, before, after);
 
-    if !view.all_understand(WAITING_EDITS_MINOR)
+    if !view.all_upgraded()
         && let Some([one, other]) = mutual_wait(&next, after)
     {
         return Err(refused(
             format!(
-                "groups {one} and {other} would wait for each other's stops, which a node of an \
-                 earlier release cannot arrange"
+                "groups {one} and {other} would wait for each other's stops, which cannot be \
+                 arranged until all nodes are upgraded"
             ),
             "change one group at a time, or upgrade all nodes first",
         ));
@@ -78,7 +77,6 @@ pub(crate) fn carry_over(
     before: &Cluster,
     after: &Cluster,
 ) -> Vec<GroupId> {
-    let is_upgraded = view.all_understand(CHANGES_MINOR);
     carry_stale_marks(next, before, after);
     carry_stops(next, before, after);
 
@@ -90,7 +88,7 @@ pub(crate) fn carry_over(
     let mut renamed = before.clone();
     for (old, new) in renamed_groups(before, after) {
         carry_intents(next, &old.id, &new.id);
-        if is_upgraded && carry_grant(next, old, new) {
+        if carry_grant(next, old, new) {
             renamed.groups.retain(|group| group.id != old.id);
             renamed.groups.push(new.clone());
         }
@@ -99,10 +97,10 @@ pub(crate) fn carry_over(
 
     let gaining = gaining_groups(before, after, &next.retired);
     removed_resources::keep(next, before, after);
-    if is_upgraded && Rule::ChangeIsRolledOut.holds() {
+    if Rule::ChangeIsRolledOut.holds() {
         begin_rollouts(next, before, after, !gaining.is_empty());
     }
-    if is_upgraded && Rule::HandoverIsAwaited.holds() {
+    if Rule::HandoverIsAwaited.holds() {
         begin_handovers(view, next, (before, after), gaining);
     }
     forget_what_is_gone(next, before, after);
@@ -149,7 +147,7 @@ fn carry_stale_marks(next: &mut Record, before: &Cluster, after: &Cluster) {
     }
 }
 
-/// A node that is added starts clean, even if an earlier release has kept its state. Only the marks
+/// A node that is added starts clean, even if the record still names it. Only the marks
 /// of stale copies stay, because it may come back with the same data.
 fn forget_what_is_gone(next: &mut Record, before: &Cluster, after: &Cluster) {
     let stays = |node: &_| before.node(node).is_some() && after.node(node).is_some();

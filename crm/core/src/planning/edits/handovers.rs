@@ -6,7 +6,7 @@
 
 use super::order::{added_services, losing_groups, removed_services};
 use crate::consensus::View;
-use crate::data::config_change::{EDIT_ORDER_MINOR, Handover, WAITING_EDITS_MINOR};
+use crate::data::config_change::Handover;
 use crate::data::packet::{GroupPhase, GroupReport};
 use crate::data::record::Record;
 use crate::model::{Cluster, Group};
@@ -43,8 +43,8 @@ pub(super) fn begin_handovers(
         }
     }
 
-    // A coordinator of an earlier release would not end a mutual wait.
-    if view.all_understand(EDIT_ORDER_MINOR) && !view.all_understand(WAITING_EDITS_MINOR) {
+    // A coordinator that is not upgraded would not end a mutual wait.
+    if !view.all_upgraded() {
         stop_together(next, |next, id| !next.last_ran.contains_key(id));
     }
     end_handovers(next);
@@ -120,16 +120,14 @@ pub(super) fn follow_reports(scene: Scene<'_>, current: &Record, next: &mut Reco
         }
     }
 
-    // A node of an earlier release makes no checks while it waits.
-    let awaits_checks = scene.view.all_understand(WAITING_EDITS_MINOR);
+    // A node that is not upgraded makes no checks while it waits.
+    let awaits_checks = scene.view.all_upgraded();
     let can_stop = |it: &GroupReport| {
         let is_checking = awaits_checks && it.redefining && it.validation.is_some();
         let is_stuck = matches!(it.phase, GroupPhase::Unknown | GroupPhase::StopFailed);
         !is_checking && !is_stuck && it.held_edit().is_none()
     };
-    if scene.view.all_understand(EDIT_ORDER_MINOR) {
-        stop_together(next, |_, id| state(id).is_some_and(can_stop));
-    }
+    stop_together(next, |_, id| state(id).is_some_and(can_stop));
 }
 
 /// Lets the groups that wait only for each other stop their old resources. They are down until the

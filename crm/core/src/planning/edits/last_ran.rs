@@ -2,7 +2,7 @@
 //! start the group by it. While it has an owner, `retired` reserves those resources for it (I1).
 
 use crate::consensus::View;
-use crate::data::config_change::{EDIT_ORDER_MINOR, WAITING_EDITS_MINOR, running_definition};
+use crate::data::config_change::running_definition;
 use crate::data::packet::{GroupPhase, GroupReport};
 use crate::data::record::Record;
 use crate::model::{Cluster, Group, Resource, ResourceIndex};
@@ -25,13 +25,13 @@ pub(super) fn note_report(
         handovers.any(|it| group.needs.iter().any(|need| it.to.contains(&GroupId::new(need))))
     };
     let has_begun = matches!(state.phase, GroupPhase::Starting | GroupPhase::Running);
-    let waits = is_held_up && state.redefining && view.all_understand(WAITING_EDITS_MINOR);
+    let waits = is_held_up && state.redefining && view.all_upgraded();
 
     if (!state.redefining && has_begun) || (state.phase.is_stopped() && is_awaited_by_need()) {
         next.last_ran.remove(&group.id);
     } else if (waits || state.held_edit().is_some()) && state.deferred.is_some() {
         let running = running_definition(group, state, next);
-        if view.all_understand(EDIT_ORDER_MINOR) && may_start(&running, cluster) {
+        if may_start(&running, cluster) {
             next.last_ran.insert(group.id.clone(), as_recorded(running));
         }
     }

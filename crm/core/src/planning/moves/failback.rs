@@ -18,8 +18,6 @@ use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
 use crm_collections::SortedMap;
 
-/// The protocol version that knows the ledger's fields for a failback.
-const KNOWS_FAILBACKS: u8 = 4;
 /// A shorter `failback_delay` doubles as if it were this long.
 const SHORTEST: Span = Span::secs(5);
 /// The delay grows up to this, and a failback that has lasted this long is forgotten.
@@ -119,7 +117,7 @@ impl Moves {
             let stops = decided.iter().any(|(id, change)| {
                 *id == group && matches!(change, GrantChange::StopOrdered { .. })
             });
-            if !stops || !view.all_understand(KNOWS_FAILBACKS) {
+            if !stops {
                 continue;
             }
             let Some(choice) = placement.groups().get(&group) else { continue };

@@ -5,7 +5,7 @@
 
 use super::Moves;
 use crate::data::packet::GroupPhase;
-use crate::data::planned_move::{FinishedMove, PLANNED_MINOR, PlannedMove};
+use crate::data::planned_move::{FinishedMove, PlannedMove};
 use crate::data::record::Record;
 use crate::placement::{Hold, Holds, Placement, is_exclusive};
 use crate::planning::scene::Scene;
@@ -59,7 +59,7 @@ impl Moves {
                     !next.failures.contains_key(*other)
                 }
             };
-            if scene.view.too_old_for(PLANNED_MINOR).is_some() || !related.iter().all(is_sound) {
+            if !related.iter().all(is_sound) {
                 continue;
             }
 

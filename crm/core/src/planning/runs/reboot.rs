@@ -1,9 +1,8 @@
 //! Takes a run of `crm reboot` from step to step (R44).
 
 use super::Runs;
-use crate::consensus::View;
 use crate::data::packet::GroupPhase;
-use crate::data::reboot::{KEPT_RUN_MINOR, RebootRun, RebootStep};
+use crate::data::reboot::{RebootRun, RebootStep};
 use crate::data::record::Record;
 use crate::data::status::Status;
 use crate::data::status::event::EventData;
@@ -60,10 +59,8 @@ impl Runs {
         last: &LastPlacement,
         wake_up: &mut WakeUp,
     ) -> Option<EventData> {
-        let (Scene { view, cluster, .. }, now) = (scene, scene.now());
-        if view.all_understand(KEPT_RUN_MINOR) {
-            self.reboot.measure_waiting_writes(now, status, next.reboot.as_mut()?);
-        }
+        let (Scene { cluster, .. }, now) = (scene, scene.now());
+        self.reboot.measure_waiting_writes(now, status, next.reboot.as_mut()?);
         let mut run = next.reboot.clone()?;
         if self.reboot.since != run.since {
             let frozen_since = std::mem::take(&mut self.reboot.frozen_since);
@@ -74,7 +71,7 @@ impl Runs {
         let (lasted, limit) = (now.since(self.reboot.began), cluster.planned.reboot.timeout);
         if run.has_ended() {
             if lasted >= SHOWN_FOR {
-                dismiss(view, next);
+                dismiss(next);
             }
             return None;
         }
@@ -313,10 +310,8 @@ fn interruption(scene: Scene<'_>, next: &Record, run: &RebootRun) -> Option<Stri
 }
 
 /// Takes a run that has ended out of the status. Its result stays in the record.
-pub(crate) fn dismiss(view: View<'_>, next: &mut Record) {
-    if !view.all_understand(KEPT_RUN_MINOR) {
-        next.reboot = None;
-    } else if let Some(run) = &mut next.reboot {
+pub(crate) fn dismiss(next: &mut Record) {
+    if let Some(run) = &mut next.reboot {
         run.is_dismissed = true;
     }
 }

@@ -292,10 +292,6 @@ fn the_first_text_that_a_primary_publishes_stays_until_another_node_has_the_role
         elect(fixture);
         ledger(fixture).published.clone()
     };
-    assert_eq!(recorded_after(&mut fixture, "a", "before the upgrade"), None);
-    fixture.commit(SERVED, |record| {
-        record.ledgers.entry("other".into()).or_default().published = Some("in use".to_owned());
-    });
     assert_eq!(recorded_after(&mut fixture, "a", "first").as_deref(), Some("first"));
     assert_eq!(recorded_after(&mut fixture, "a", "restarted").as_deref(), Some("first"));
 

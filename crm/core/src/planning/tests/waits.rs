@@ -1,7 +1,8 @@
 //! Waits that the coordinator times: for absent nodes, for external faults, and in a tie.
 
 use super::fixture::{Fixture, START};
-use crate::data::packet::{Eligibility, GroupPhase, MINOR_HIGHEST};
+use crate::data::encoding::MINOR_HIGHEST;
+use crate::data::packet::{Eligibility, GroupPhase};
 use crate::data::record::{GrantState, TieWait};
 use crate::placement::FaultDuration;
 use crate::planning::failures::FailureHistory;

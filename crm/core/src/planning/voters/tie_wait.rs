@@ -9,9 +9,6 @@ use crate::model::{Cluster, Fencing};
 use crate::planning::scene::Scene;
 use crate::types::time::Span;
 
-/// The protocol version that added `Record::tie_wait`.
-const KNOWS_TIE_WAIT: u8 = 3;
-
 /// Each change takes two record versions, and at most halves or doubles the wait. The nodes of
 /// a tie may hold consecutive records, and the turns by both values must overlap (see
 /// `consensus/fence_slots.rs`).
@@ -22,9 +19,6 @@ pub(crate) fn measure_tie_wait(scene: Scene<'_>, next: &mut Record) {
     };
     if *fixed || !may_tie(scene.cluster) {
         next.tie_wait = TieWait::default();
-        return;
-    }
-    if !scene.view.all_understand(KNOWS_TIE_WAIT) {
         return;
     }
 
@@ -63,7 +57,7 @@ pub(crate) fn fencing_times(view: View<'_>, local: &LocalGroups) -> Option<Fenci
     let TieWait { now, before } = view.record()?.tie_wait;
     let wait = if *fixed || now == Span::ZERO { *delay } else { now.max(before) };
     let slowest = local.reports(view).values().map(|report| report.devices_act).max();
-    let is_measured = may_tie(cluster) && !fixed && view.all_understand(KNOWS_TIE_WAIT);
+    let is_measured = may_tie(cluster) && !fixed;
     Some(FencingTimes {
         devices_act: slowest.filter(|act| *act > Span::ZERO),
         tie_wait: may_tie(cluster).then_some(wait),

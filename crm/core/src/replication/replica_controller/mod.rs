@@ -66,7 +66,6 @@ pub(crate) struct Orders<'a> {
     pub(crate) primary_heard: bool,
     /// From the last heartbeat of each other node of the service that is reachable.
     pub(crate) peer_progress: Vec<Option<&'a Progress>>,
-    pub(crate) has_older_nodes: bool,
     /// A group may still run here that follows only the primary.
     pub(crate) writers_here: bool,
     /// A group may still run here that follows only a standby.

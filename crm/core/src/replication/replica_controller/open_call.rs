@@ -74,7 +74,6 @@ impl ReplicaController {
             sync_required: self.service.sync == SyncMode::Required,
             joining: orders.ledger.is_some_and(|all| all.all(SyncState::Joining).next().is_some()),
             urgent,
-            has_older_nodes: orders.has_older_nodes,
             resumes: action == Action::Demote && orders.resumes,
             renew: lead.as_ref().and_then(|lead| lead.renew),
             names: orders.ledger.map(Ledger::connection_names).unwrap_or_default(),

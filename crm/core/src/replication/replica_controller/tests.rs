@@ -50,7 +50,6 @@ impl Standby {
             may_restart: true,
             primary_heard: true,
             peer_progress: Vec::new(),
-            has_older_nodes: false,
             writers_here: false,
             readers_here: false,
         };

@@ -273,7 +273,6 @@ fn cluster(layout: &Layout) -> Cluster {
         operate_only: Vec::new(),
         reset_connections: Default::default(),
         planned: Default::default(),
-        newer: None,
         risks: Vec::new(),
         readiness: Default::default(),
     }

@@ -34,7 +34,7 @@ fn a_clear_forgets_the_restarts_that_were_used_up() {
         let expected = if cleared { "a" } else { "b" };
         assert_eq!(lab.holders("web"), [expected], "{}", lab.log.join("\n"));
         let record = lab.machines[&NodeId::new("c")].disk.record.clone().expect("a record");
-        assert!(record.intents.forget.is_empty() && record.needs == 0, "an old node can follow it");
+        assert!(record.intents.forget.is_empty());
     }
 }
 

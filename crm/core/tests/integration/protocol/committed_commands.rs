@@ -5,7 +5,8 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once};
 use crm_core::Input;
 use crm_core::data::command::{Command, Outcome};
-use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
+use crm_core::data::encoding::{MINOR_HIGHEST, MINOR_LOWEST};
+use crm_core::data::packet::{Message, Packet};
 use crm_core::types::id::{Epoch, Incarnation, LinkId};
 use crm_core::types::time::Span;
 

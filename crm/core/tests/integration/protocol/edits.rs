@@ -58,21 +58,6 @@ fn a_group_whose_edit_waits_survives_a_stop_and_a_start() {
 }
 
 #[test]
-fn the_last_definition_is_not_recorded_while_a_node_has_an_earlier_release() {
-    let mut lab = checked("device a b c | g@a,b:of=x,old", &NODES);
-    lab.former.insert("c".into());
-    checking(&mut lab, &NODES, 4);
-    apply(&mut lab, "b", 1, "device a b c | g@a,b:of=x,typo");
-    checking(&mut lab, &NODES, 4);
-    assert_eq!(lab.holders("old"), ["a"]);
-    assert!(lab.record().last_ran.is_empty());
-
-    lab.former.clear();
-    checking(&mut lab, &NODES, 4);
-    assert_eq!(lab.record().last_ran.len(), 1, "{:#?}", lab.log);
-}
-
-#[test]
 fn i1_the_last_definition_is_given_up_when_another_group_gets_its_resource() {
     let mut lab = waiting_edit();
     apply(&mut lab, "b", 2, "device a b c | g@a,b:of=x,typo h@c:of=old");

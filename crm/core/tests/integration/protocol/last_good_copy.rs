@@ -176,15 +176,6 @@ fn r47_a_shutdown_stops_a_group_whose_target_is_never_confirmed() {
     assert_eq!(logged(&lab, "left in order"), 1, "{:#?}", lab.log);
 }
 
-#[test]
-fn r47_a_node_of_an_earlier_release_is_not_kept_beyond_its_own_deadline() {
-    let mut lab = resyncing("a", "b");
-    assert!(lab.coordinators().contains("b"));
-    lab.former.insert("a".into());
-    shut_down(&mut lab, "a");
-    assert!(resync_until_left(&mut lab, "a", 5).is_some(), "{:#?}", lab.log);
-}
-
 // ---------------------------------------------------------------- a managed service
 
 const PRIMARY_END: &str = "0/9000100";

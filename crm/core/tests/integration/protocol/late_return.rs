@@ -338,16 +338,6 @@ fn r47_a_shutdown_does_not_wait_for_the_copy_on_a_diverged_node() {
 }
 
 #[test]
-fn h35_a_shutdown_beside_an_older_release_writes_nothing_new() {
-    let mut lab = Lab::new("device a b | web@a");
-    lab.former.insert("b".into());
-    lab.run(Span::secs(5));
-    leave(&mut lab, "b");
-    leave(&mut lab, "a");
-    assert_eq!(lab.machines[&NodeId::new("a")].disk.before_shutdown, None);
-}
-
-#[test]
 fn h35_leaving_a_stopped_cluster_as_its_last_node_is_no_change() {
     let mut lab = cluster("a b");
     tell(&mut lab, "b", Command::StopCluster);

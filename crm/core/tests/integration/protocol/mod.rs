@@ -32,7 +32,6 @@ mod late_return;
 mod leaving;
 mod maintenance;
 mod managed_services;
-mod old_status;
 mod older_copies;
 mod one_way;
 mod other_copies;

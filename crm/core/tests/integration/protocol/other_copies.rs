@@ -38,7 +38,7 @@ fn r22_a_grant_from_before_the_boot_waits_for_the_stop_of_a_known_copy() {
             if !names.contains(&owner) || !names.contains(&copy) {
                 continue;
             }
-            // The other nodes run this release, or the first one.
+            // The other nodes run this release, or the previous one.
             for older in [false, true] {
                 let mut lab = Lab::new(&format!("device {nodes} | db@{owner}"));
                 let others = names.iter().filter(|node| older && **node != owner);

@@ -73,7 +73,7 @@ fn i11_a_pass_counts_for_a_minute_and_a_missing_result_becomes_a_fault_after_ano
 }
 
 #[test]
-fn i11_a_changed_group_is_pending_until_it_is_checked_and_an_older_node_is_never_ready() {
+fn i11_a_changed_group_is_pending_until_it_is_checked_and_a_node_without_checks_is_never_ready() {
     let mut lab = checked("device a b c | db@a:of=x", PAIR);
     assert!(readiness(&lab, "b").is_ready());
     assert_eq!(readiness(&lab, "c"), Readiness::Unsupported);

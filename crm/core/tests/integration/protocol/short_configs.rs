@@ -3,8 +3,8 @@
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::{
     AgentClass, AgentRef, Check, Cluster, Failback, FenceDevice, Fencing, Follow, Group,
-    NamedCheck, Newer, NodeSpec, OnFail, PlannedWork, Probe, Resource, Service, ServiceKind,
-    SyncMode, Timeouts, Timing,
+    NamedCheck, NodeSpec, OnFail, PlannedWork, Probe, Resource, Service, ServiceKind, SyncMode,
+    Timeouts, Timing,
 };
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 use crm_core::types::time::Span;
@@ -32,7 +32,6 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
     if IS_OLD.get() && text.contains("new-key") {
         return Err("unknown key `new-key`".to_owned());
     }
-    let newer = text.contains("new-key").then(|| Newer { what: "new-key".to_owned(), minor: 3 });
     let text = text.trim_end_matches(" new-key");
     let (head, groups) = text.split_once('|').unwrap_or((text, ""));
     let mut words = head.split_whitespace();
@@ -199,7 +198,6 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         operate_only: Vec::new(),
         reset_connections: Default::default(),
         planned: with_update(),
-        newer,
         risks: Vec::new(),
         readiness: Default::default(),
     })

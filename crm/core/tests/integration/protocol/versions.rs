@@ -2,8 +2,10 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once, stands};
-use crm_core::data::command::{Command, Outcome, ServiceStep};
-use crm_core::data::replication::RestartMethod;
+use crm_core::Input;
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::encoding::{MINOR_HIGHEST, MINOR_LOWEST, write_stored};
+use crm_core::data::packet::RoleReport;
 use crm_core::data::status::NodeState;
 use crm_core::model::WITNESS;
 use crm_core::types::time::Span;
@@ -26,66 +28,74 @@ fn upgrade(lab: &mut Lab, name: &str) {
     lab.run(Span::secs(10));
 }
 
-/// Whoever coordinates, and wherever it is asked for.
+/// Adds an observed service. Only a cluster whose nodes are all upgraded records its primary.
+fn uses_a_newer_field(lab: &mut Lab, request: u64) -> bool {
+    let groups = lab.record().config.text.replace(" writer:follow=db/primary", "");
+    apply(lab, "b", request, &format!("{groups} writer:follow=db/primary"));
+    lab.run(Span::secs(5));
+    assert!(is_done(lab, request), "{:?}", lab.replies);
+    let report = RoleReport { role: Some("primary".to_owned()), attributes: Default::default() };
+    lab.handle(&"a".into(), Input::RoleSeen { service: "db".into(), report });
+    lab.run(Span::secs(5));
+    !lab.record().primaries.is_empty()
+}
+
 #[test]
-fn a_newer_key_waits_for_the_last_node_which_is_named() {
-    for old in ["a", "b", "c"] {
-        let mut lab = Lab::new("device a b c | g@a");
+fn a_newer_field_waits_for_the_last_node_and_the_witness() {
+    for (nodes, old) in [("a b c", "a"), ("a b c", "c"), ("a b witness", WITNESS)] {
+        let mut lab = Lab::new(&format!("device {nodes} | g@a"));
         lab.former.insert(old.into());
         lab.run(Span::secs(4));
-        for (request, on) in [(1, "a"), (2, "b"), (3, "c")] {
-            if on != old {
-                apply(&mut lab, on, request, "device a b c | g@a h@b new-key");
-                lab.run(Span::secs(2));
-                let told = refusal(&lab, request);
-                let expected = format!("node {old} is too old for `new-key`");
-                assert!(told.contains(&expected), "asked on {on}: {told}");
-            }
-        }
-        let differ = lab.status("b").versions.len() == 3 || old == "b";
-        assert!(differ, "{:?}", lab.status("b").versions);
+        assert!(!uses_a_newer_field(&mut lab, 1), "{old} is old");
         upgrade(&mut lab, old);
-        apply(&mut lab, "b", 4, "device a b c | g@a h@b new-key");
-        lab.run(Span::secs(5));
-        assert!(is_done(&lab, 4), "{:?}", lab.replies);
-        assert_eq!((lab.holders("g"), lab.holders("h")), (vec!["a".into()], vec!["b".into()]));
+        assert!(uses_a_newer_field(&mut lab, 2), "{old} is upgraded");
     }
 }
 
 #[test]
-fn the_witness_has_to_understand_too() {
-    let mut lab = Lab::new("device a b witness | g@a");
-    lab.former.insert(WITNESS.into());
-    lab.run(Span::secs(4));
-    apply(&mut lab, "b", 1, "device a b witness | g@a new-key");
-    lab.run(Span::secs(2));
-    assert!(refusal(&lab, 1).contains("node witness is too old"), "{}", refusal(&lab, 1));
-    upgrade(&mut lab, WITNESS);
-    apply(&mut lab, "b", 2, "device a b witness | g@a new-key");
-    lab.run(Span::secs(2));
-    assert!(is_done(&lab, 2), "{:?}", lab.replies);
+fn the_version_of_a_node_that_is_down_outlasts_the_daemons_of_the_others() {
+    for is_old in [false, true] {
+        let mut lab = Lab::new("device a b c | g@a");
+        lab.former.extend(is_old.then(|| "c".into()));
+        lab.run(Span::secs(4));
+        lab.crash(&"c".into());
+        for name in ["a", "b"] {
+            lab.restart_daemon(&name.into());
+            lab.run(Span::secs(10));
+        }
+        assert_eq!(uses_a_newer_field(&mut lab, 1), !is_old);
+    }
 }
 
-/// What a node has shown holds while it is down, for a later run of the others, too.
 #[test]
-fn version_of_a_down_node_is_remembered_but_a_never_seen_node_has_none() {
+fn a_voter_whose_version_is_unknown_may_be_old() {
     let mut lab = Lab::new("device a b c | g@a");
-    lab.run(Span::secs(4));
     lab.crash(&"c".into());
-    for name in ["a", "b"] {
-        lab.restart_daemon(&name.into());
-        lab.run(Span::secs(10));
-    }
-    apply(&mut lab, "b", 1, "device a b c | g@a new-key");
-    lab.run(Span::secs(5));
-    assert!(is_done(&lab, 1), "{:?}", lab.replies);
+    lab.run(Span::secs(30));
+    assert!(!uses_a_newer_field(&mut lab, 1));
+    assert!(lab.record().voters.contains_key(&"c".into()));
+}
 
-    let mut lab = Lab::founded("device a b | g@a");
-    lab.crash(&"b".into());
-    lab.run(Span::secs(10));
-    apply(&mut lab, "a", 1, "device a b | g@a new-key");
-    lab.run(Span::secs(5));
-    assert!(refusal(&lab, 1).contains("node b has not been reachable yet"), "{}", refusal(&lab, 1));
+#[test]
+fn a_node_that_has_never_started_changes_nothing_about_an_edit() {
+    let edited = |nodes: &str| {
+        let mut lab = Lab::new("device a b | g@a:of=x h@b:of=y");
+        lab.run(Span::secs(4));
+        apply(&mut lab, "b", 1, &format!("device {nodes} | g@a:of=x h@b:of=y i@a"));
+        lab.run(Span::secs(30));
+
+        // The start on node a has to wait for the slow stop on node b.
+        lab.done.clear();
+        lab.stop_takes = Span::secs(2);
+        apply(&mut lab, "b", 2, &format!("device {nodes} | g@a:of=x,new h@b:of=other i@a"));
+        lab.run(Span::secs(10));
+        assert!(is_done(&lab, 2), "{:?}", lab.replies);
+        let (calls, revisions) = (lab.done.clone(), lab.record().revisions.len());
+        (calls, revisions, uses_a_newer_field(&mut lab, 3))
+    };
+    let (calls, revisions, is_upgraded) = edited("a b");
+    assert_eq!((calls[0].as_str(), revisions, is_upgraded), ("stop y on b", 3, true));
+    assert_eq!(edited("a b c"), (calls, revisions, is_upgraded));
 }
 
 /// Everything else works while the versions differ, and nothing is stored that the former program cannot read.
@@ -108,59 +118,48 @@ fn a_mixed_cluster_elects_moves_and_changes_as_ever() {
         lab.run(Span::secs(10));
         once(&lab);
         for machine in lab.machines.values() {
-            let (minor, _) =
-                crm_core::data::encoding::write_stored(&machine.disk).expect("written");
-            assert_eq!(minor, 2);
+            let (minor, _) = write_stored(&machine.disk).expect("written");
+            assert_eq!(minor, MINOR_LOWEST);
         }
     }
 }
 
-/// Both sides say why.
+/// Node c is refused. It is not silent, so neither side takes the other for dead.
+fn assert_refused_and_alive(lab: &mut Lab, message: &str) {
+    lab.run(Span::secs(30));
+    let log = lab.log.join("\n");
+    assert!(log.contains(message) && log.contains("c refuses a"), "{log}");
+    for (on, about) in [("b", "c"), ("c", "a")] {
+        let status = lab.status(on);
+        let node = status.nodes.iter().find(|node| node.id == about.into()).expect("it is named");
+        assert_eq!((node.state, node.silent_for), (NodeState::Joining, None), "{about} on {on}");
+    }
+    ask(lab, "b", 1, Command::ConfirmDead { node: "c".into() });
+    lab.run(Span::secs(1));
+    let told = refusal(lab, 1);
+    assert!(told.contains("node c is reachable") || told.contains("node c still sends"), "{told}");
+}
+
 #[test]
-fn node_too_old_for_the_record_does_not_join_and_reports_why() {
+fn a_node_that_is_too_old_for_the_record_is_refused() {
     let mut lab = Lab::new("none a b c | g@a");
     lab.former.insert("c".into());
     // Nobody is elected, so the record stays as it is.
     lab.loses = Some(|_, packet| stands(packet));
     for name in ["a", "b"] {
         let machine = lab.machines.get_mut(&name.into()).expect("a machine");
-        machine.disk.record.as_mut().expect("a record").needs = 3;
+        machine.disk.record.as_mut().expect("a record").needs = MINOR_HIGHEST;
         lab.restart_daemon(&name.into());
     }
-    lab.run(Span::secs(10));
-    let log = lab.log.join("\n");
-    assert!(
-        log.contains("node c speaks protocol 2 to 2, this one 3 to 9; upgrade the older"),
-        "{log}"
-    );
-    assert!(log.contains("c refuses a, which speaks protocol 3 to 9"), "{log}");
-    // It is no silence: neither side takes the other for dead, whatever an operator says.
-    for (on, about) in [("b", "c"), ("c", "a")] {
-        let status = lab.status(on);
-        let node = status.nodes.iter().find(|node| node.id == about.into()).expect("it is named");
-        assert_eq!((node.state, node.silent_for), (NodeState::Joining, None), "{about} on {on}");
-    }
-    ask(&mut lab, "b", 1, Command::ConfirmDead { node: "c".into() });
-    assert!(refusal(&lab, 1).contains("node c is reachable"), "{}", refusal(&lab, 1));
+    assert_refused_and_alive(&mut lab, "to 8, this one 9 to 9; upgrade the older");
 }
 
 #[test]
-fn a_restart_of_servers_in_turn_is_refused_until_the_last_node_is_upgraded() {
-    let mut lab = Lab::new("device a b c | db@a,c:sync=on");
-    lab.former.insert("c".into());
-    lab.run(Span::secs(4));
-    let steps = vec![RestartMethod::Standby.on(&"c".into())];
-    let restart = Command::RestartServers { group: "db".into(), steps, timeout: Span::secs(20) };
-
-    ask(&mut lab, "b", 1, restart.clone());
-    lab.run(Span::secs(2));
-    assert!(refusal(&lab, 1).starts_with("node c may be too old"), "{:?}", lab.replies);
-
-    upgrade(&mut lab, "c");
-    let init = Command::Service { group: "db".into(), node: "a".into(), step: ServiceStep::Init };
-    for (request, command) in [(2, init), (3, restart)] {
-        ask(&mut lab, "b", request, command);
-        lab.run(Span::secs(5));
-        assert!(is_done(&lab, request), "{:?}", lab.replies);
+fn a_node_before_the_lowest_version_is_refused_with_the_step_to_take() {
+    for minor in [2, MINOR_LOWEST - 1] {
+        let mut lab = Lab::new("device a b c | g@a");
+        (lab.former, lab.former_minor) = (["c".into()].into(), minor);
+        assert_refused_and_alive(&mut lab, "to 0.6.0 first, or stop all daemons");
+        assert!(lab.machines[&"c".into()].node.is_some(), "{:#?}", lab.log);
     }
 }

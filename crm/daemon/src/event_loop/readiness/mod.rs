@@ -53,7 +53,7 @@ impl Daemon {
             open.subjects.insert(order.subject.clone());
             self.parts.processes.check_readiness(Box::new(order));
         }
-        match self.parts.links.probe(now, self.node.versions()) {
+        match self.parts.links.probe(now, self.node.known_peers()) {
             Some(findings) => self.input(Input::Readiness(ReadinessInput::Links(findings))),
             None => Ok(Flow::Continue),
         }

@@ -5,13 +5,13 @@ use crate::event_loop::Daemon;
 use crate::event_loop::loop_event::LoopSender;
 use crate::executor::AgentPaths;
 use crate::links::SideProtocol;
-use crate::node_requests::message::{Message, Place};
+use crate::node_requests::message::{Message, Part, Place};
 use crate::node_requests::replay_filter::ReplayFilter;
 use crate::node_requests::worker::{Question, Worker};
 use crate::support_report::ReportSource;
 use crm_api::{Problem, Refusal, Reply, ReportChunk};
 use crm_collections::SortedMap;
-use crm_core::data::revision::REVISIONS_MINOR;
+use crm_core::data::encoding::MINOR_HIGHEST;
 use crm_core::model::Cluster;
 use crm_core::types::id::{Incarnation, NodeId};
 use std::sync::Arc;
@@ -98,7 +98,8 @@ impl Daemon {
         let problem = |kind, reason: &str| {
             Reply::Problem(Problem { kind, reason: reason.to_owned(), hint: String::new() })
         };
-        if self.node.versions().get(&node).is_some_and(|minor| *minor < place.part.since()) {
+        let is_older = self.node.versions().get(&node).is_some_and(|it| *it < MINOR_HIGHEST);
+        if is_older && place.part == Part::CopySource {
             let _ = answer.send(problem(Refusal::BadRequest, "it runs an older version"));
             return;
         }
@@ -115,14 +116,6 @@ impl Daemon {
                 _ => problem(Refusal::TimedOut, "it does not answer"),
             });
         });
-    }
-
-    pub(crate) fn ask_for_revisions(&mut self, payload: &[u8]) {
-        for node in self.configured_nodes.iter().filter(|it| **it != self.id) {
-            if self.node.versions().get(node) >= Some(&REVISIONS_MINOR) {
-                self.parts.links.send_payload(node, payload);
-            }
-        }
     }
 
     pub(crate) fn send_request_message(&mut self, to: NodeId, payload: &[u8]) {

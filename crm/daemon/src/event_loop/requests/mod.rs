@@ -13,14 +13,13 @@ use crate::event_loop::outputs::Flow;
 use crate::keys::rotation::KeyScope;
 use crate::node_requests::message::{Part, Place};
 use crate::system::clock;
+use crm_api::parse_alert_note;
 use crm_api::{ConfigReport, Problem, Refusal, Reply, Request, RevisionsReport, VersionReport};
 use crm_collections::SortedMap;
 use crm_core::data::command::{Command, Outcome};
-use crm_core::data::compat::events::parse_alert_note;
 use crm_core::data::preview::{Preview, Scenario};
 use crm_core::data::readiness::Precheck;
 use crm_core::data::record::Record;
-use crm_core::data::revision::REVISIONS_MINOR;
 use crm_core::data::status::event::{EventData, OperatorAction};
 use crm_core::types::id::{NodeId, RequestId};
 use crm_core::types::time::{Span, Time};
@@ -300,9 +299,7 @@ impl Daemon {
         who: String,
         answer: oneshot::Sender<Reply>,
     ) -> Result<Flow, String> {
-        if let Command::Apply { options, .. } = &mut command
-            && self.node.all_understand(REVISIONS_MINOR)
-        {
+        if let Command::Apply { options, .. } = &mut command {
             let options = options.get_or_insert_default();
             options.user = author(&who, &options.user, &self.id);
         }

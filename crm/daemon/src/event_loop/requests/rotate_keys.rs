@@ -9,12 +9,8 @@ use crm_core::data::command::Outcome;
 use crm_core::data::packet::{KeyChange, KeyStep};
 use crm_core::data::status::NodeState;
 use crm_core::data::status::event::EventData;
-use crm_core::model::WITNESS;
 use crm_core::types::id::NodeId;
 use crm_wire::{AuthKey, KeyId};
-
-/// The protocol minor version from which a witness stores the seal of the cluster state.
-const SEALED_SINCE: u8 = 3;
 
 impl Daemon {
     /// Performs the next step of the rotation to key `to`, or starts one with a new key.
@@ -63,21 +59,14 @@ impl Daemon {
     }
 
     /// Refuses rotations that would cost the witness its vote. A witness cannot and should not
-    /// receive the nodes' new keys, and a witness of release 0.1.0 would drop the seal.
+    /// receive the nodes' new keys.
     fn may_rotate(&self, scope: KeyScope) -> Result<(), Outcome> {
-        let witness = NodeId::new(WITNESS);
         let is_store = self.parts.witness_store.is_in_use();
         if is_store || self.node.status(clock::now()).witness.is_none() {
             return Ok(());
         }
         let ring = self.parts.links.keyring();
-        let minor = self.node.versions().get(&witness).copied();
         match scope {
-            KeyScope::Witness if minor.is_some_and(|minor| minor < SEALED_SINCE) => Err(refused(
-                "the witness runs an older crm, which does not support a separate witness key"
-                    .to_owned(),
-                "upgrade it first",
-            )),
             KeyScope::Nodes
                 if ring.own().witness.is_none() || ring.witness_has_node_keys() == Some(true) =>
             {
@@ -104,8 +93,8 @@ impl Daemon {
             }
             let Some(its) = ring.of(&node.id) else {
                 return Err(refused(
-                    format!("node {} does not report its keys: its crm is too old", node.id),
-                    "upgrade it first",
+                    format!("node {} has not reported its keys yet", node.id),
+                    "try again when `crm status` shows it online",
                 ));
             };
             held.insert(node.id.clone(), its.clone());

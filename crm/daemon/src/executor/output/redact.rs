@@ -65,13 +65,8 @@ impl Redactor {
         Redactor::new(secrets_of("command", command), masking)
     }
 
-    fn new(mut secrets: Vec<String>, masking: &Masking) -> Redactor {
-        let masks = masking.current();
-        // The page and the alerts of an older node rely on the sender to apply the broad rule.
-        if masking.has_older_node() {
-            secrets.extend_from_slice(&masks.hidden);
-        }
-        Redactor(masks.known.clone().with(secrets))
+    fn new(secrets: Vec<String>, masking: &Masking) -> Redactor {
+        Redactor(masking.current().known.clone().with(secrets))
     }
 
     /// Replaces the secrets in `text`. If `is_cut`, the text may start in the middle of a secret.
@@ -114,8 +109,6 @@ mod tests {
 
         daemon.configure(&"checks: {c: {command: a Pu7ma --password hunter2}}".into());
         assert_eq!(redacted(), "Pu7ma ***");
-        daemon.set_has_older_node(true);
-        assert_eq!(redacted(), "*** ***");
     }
 
     #[test]

@@ -8,7 +8,6 @@ use super::{History, locked, read, sign_of_life};
 use crate::masking::Masking;
 use crm_api::{Annotations, StampedEvent, rfc3339};
 use crm_collections::{SortedMap, SortedSet};
-use crm_core::data::compat;
 use crm_core::data::status::event::{Event, EventCode, EventData};
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
@@ -85,12 +84,12 @@ impl HistoryWriter {
         let directory = writer.history.directory().to_owned();
         let (mut checkpoint, mut newest) = (Checkpoint::load(&directory), 0);
         let mut alive = sign_of_life::last(&directory);
-        for mut entry in read::entries(&directory, 0) {
-            checkpoint.tell(&mut entry);
+        for entry in read::entries(&directory, 0) {
+            checkpoint.tell(&entry);
             writer.history.background().tell(&entry, &checkpoint.outages);
             newest = entry.number;
             if entry.on.as_ref() == Some(&writer.me) {
-                // An earlier release does not renew the file.
+                // The file counts only if it was renewed until the last entry.
                 let is_renewed =
                     |number: u64| entry.number.saturating_sub(number) < micros(SUMMARY_INTERVAL);
                 let renewed = alive.filter(|(number, _)| is_renewed(*number));
@@ -119,7 +118,6 @@ impl HistoryWriter {
     /// # Errors
     /// The write failed for a new reason. The event is still sent to the other nodes.
     pub(crate) fn append_event(&mut self, at: Reading, mut event: Event) -> Result<(), String> {
-        compat::events::downgrade(&mut event);
         let newest = self.logs.get(&self.me).map_or(0, |log| log.newest);
         let number = self.history.clock().read(at).max(newest.saturating_add(1));
         match (event.code(), &event.node) {
@@ -170,8 +168,8 @@ impl HistoryWriter {
         let directory = self.history.directory();
         let (mut checkpoint, mut annotations) =
             (Checkpoint::load(directory), Annotations::default());
-        for mut entry in read::entries(directory, 0) {
-            checkpoint.tell(&mut entry);
+        for entry in read::entries(directory, 0) {
+            checkpoint.tell(&entry);
             annotations.tell(&entry, &checkpoint.outages);
         }
         *self.history.outages() = checkpoint.outages;
@@ -347,13 +345,11 @@ impl HistoryWriter {
     }
 
     fn learn(&mut self, entry: &StampedEvent) {
-        let mut entry = entry.clone();
-        compat::events::upgrade(&mut entry.event);
-        // An earlier release sends no clock.
+        // An entry may be ahead of its sender's clock, if another node has passed it on.
         self.history.clock().catch_up(entry.number, Reading::now());
         let mut outages = self.history.outages();
-        outages.tell(&entry);
-        self.history.background().tell(&entry, &outages);
+        outages.tell(entry);
+        self.history.background().tell(entry, &outages);
         if outages.is_disordered() {
             self.reread_at.get_or_insert_with(|| Instant::now() + REREAD_DELAY);
         }

@@ -7,18 +7,13 @@
 
 pub(crate) mod check;
 mod disk_speed;
-mod older_daemon;
 pub(crate) mod successor;
-
-pub use older_daemon::{ReloadCheck, check_for_older_daemon};
 
 use crm_api::Hinted;
 use crm_core::types::id::{NodeId, Stamp};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The last release that has no `--check`.
-const LAST_WITHOUT_CHECK: &str = "0.1.0";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The identity and state with which the next daemon would start.
@@ -27,7 +22,7 @@ pub(crate) struct Successor {
     node: NodeId,
     /// The version of the cluster state that it finds on disk.
     stamp: Stamp,
-    /// Releases before 0.6.0 do not time the disk.
+    /// False only if the program is too old for a rolling downgrade.
     #[serde(default)]
     has_timed_disk: bool,
 }
@@ -52,6 +47,13 @@ impl Successor {
 
     /// Checks that the next daemon would be the same node, with a state that is no older.
     pub(crate) fn continues(&self, node: &NodeId, stamp: Stamp) -> Result<(), String> {
+        if !self.has_timed_disk {
+            return Err(
+                "it is too old to run beside this release\nhint: install the package again, \
+                and go back one release at a time"
+                    .to_owned(),
+            );
+        }
         if self.node != *node {
             return Err(format!(
                 "it would be node {}, not {node}\nhint: set the host name back",

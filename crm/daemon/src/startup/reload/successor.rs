@@ -1,45 +1,20 @@
 //! Runs `crmd --check` with the program now on disk and this daemon's options and environment.
 
-use super::{CHECK_TIMEOUT, LAST_WITHOUT_CHECK, Successor, timeout_message};
-use crate::agent_program::THIS_PROGRAM;
+use super::{CHECK_TIMEOUT, Successor, timeout_message};
 use crate::executor::{CallContext, ExitReason, Launch, TOKEN};
 use crm_agents::is_executable;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
-
-/// Exit code of a program that does not know an option.
-const USAGE: i32 = 2;
 
 pub(crate) async fn check(context: &CallContext) -> Result<Successor, String> {
     if let Some(problem) = context.unkillable.blocks_next_daemon() {
         return Err(problem);
     }
     let own = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
-    let program = program();
     let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
     let check = ["--check".to_owned(), format!("--for-reload={}", directory.display())];
-    let mut arguments: Vec<String> = own.chain(check).collect();
-    let (mut code, mut output) = run(context, program, arguments.clone()).await?;
-    if code == Some(USAGE) && has_no_check(context, program).await? {
-        // This is a downgrade to a release without `--check`, so this program checks for it.
-        arguments.push("--for-older-release".to_owned());
-        (code, output) = run(context, Path::new(THIS_PROGRAM), arguments.clone()).await?;
-    }
-    let successor = Successor::read(code, &output)?;
-
-    if !successor.has_timed_disk {
-        // This is a downgrade, and the earlier release needs a quick disk too.
-        let (code, output) = run(context, Path::new(THIS_PROGRAM), arguments).await?;
-        Successor::read(code, &output)?;
-    }
-    Ok(successor)
-}
-
-async fn has_no_check(context: &CallContext, program: &Path) -> Result<bool, String> {
-    let (code, output) = run(context, program, vec!["--version".to_owned()]).await?;
-    // Development builds have a version suffix.
-    let version = output.trim().strip_prefix("crmd ").and_then(|rest| rest.split('-').next());
-    Ok(code == Some(0) && version == Some(LAST_WITHOUT_CHECK))
+    let (code, output) = run(context, program(), own.chain(check).collect()).await?;
+    Successor::read(code, &output)
 }
 
 /// The path by which this daemon was started; an upgrade may since have replaced the file or a

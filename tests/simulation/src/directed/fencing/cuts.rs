@@ -163,10 +163,6 @@ pub(in crate::directed) fn cut(driver: &mut Driver) -> Option<()> {
 
 /// Waits until every group runs, and the record has the devices' power-off time.
 fn prepare(driver: &mut Driver, (least, most): (u64, u64)) -> Option<()> {
-    for machine in &mut driver.world.machines {
-        // A cluster with a node of the first release measures nothing.
-        (machine.former, machine.was_former) = (false, false);
-    }
     let acts = driver.rng.spread(ACTS.0, ACTS.1);
     driver.world.devices.measured = Some(Measured { acts, least, most });
     driver.settles()?;

@@ -54,9 +54,6 @@ pub(in crate::directed) fn armed_layout(seed: u64) -> Layout {
 }
 
 fn prepare(driver: &mut Driver) -> Option<()> {
-    for machine in &mut driver.world.machines {
-        (machine.former, machine.was_former) = (false, false);
-    }
     driver.settles()?;
     driver.waits(20 * SECOND)?;
     driver.settles()

@@ -22,8 +22,6 @@ const GIVEN_UP: &[&str] = &[
 ];
 
 pub(in crate::directed) fn meet_again(driver: &mut Driver) -> Option<()> {
-    // The sides learn of each other through fields that earlier releases do not send.
-    driver.world.machines.iter_mut().for_each(|it| (it.former, it.was_former) = (false, false));
     let led = split_and_heal(driver);
     // The diverged nodes wait for an operator, so the checks of a healed cluster do not apply.
     driver.world.phases.done = true;

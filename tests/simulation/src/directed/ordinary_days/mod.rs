@@ -36,7 +36,6 @@ struct Day<'a> {
 pub(super) fn run(driver: &mut Driver) -> Option<()> {
     let world = &mut driver.world;
     world.reseed(&Random::new(world.plan.seed));
-    world.machines.iter_mut().for_each(|it| (it.former, it.was_former) = (false, false));
     world.install_drbd(|group| !group.early_takeover);
     world.enable_readiness();
     world.planned_work = Some(Vec::new());

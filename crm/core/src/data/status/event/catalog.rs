@@ -1,7 +1,7 @@
 //! Every event of the core and the daemon: its severity, kind, fields and wording.
 //!
 //! The kinds and the names of the variants and fields appear in JSON and must stay. The wording is
-//! free: nothing decides on it, and `compat/events.rs` supplies what earlier releases search for.
+//! free: nothing decides on it.
 
 use super::{
     Event, FenceCause, GrantChange, LinkFault, MoveMotive, OperatorAction, RestartCount, Severity,
@@ -129,8 +129,8 @@ events! {
         => "a second machine runs as node {node}; it gets no vote and no groups. If it is a clone \
             or a restored backup, stop crmd on it";
     Error "version" NoCommonVersion { node: NodeId, theirs: (u8, u8), ours: (u8, u8) }
-        => "node {node} speaks protocol {} to {}, this one {} to {}; upgrade the older one",
-           theirs.0, theirs.1, ours.0, ours.1;
+        => "node {node} speaks protocol {} to {}, this one {} to {}; {}",
+           theirs.0, theirs.1, ours.0, ours.1, crate::data::encoding::upgrade_advice(theirs.1);
     Error "rolled-back" RolledBack { node: NodeId, message: String } => "{message}";
     Error "removed" Removed { message: String } => "{message}";
     Info "leaving" Leaving => "this node moves or stops its groups and leaves";

@@ -129,6 +129,7 @@ pub(crate) struct Lab {
     /// Nodes that run the former release, as far as others can tell: they speak its version of the
     /// protocol.
     pub(crate) former: SortedSet<NodeId>,
+    pub(crate) former_minor: u8,
     /// Nodes whose copy of the data is not good, as their agents say.
     pub(crate) without_copy: SortedSet<NodeId>,
     /// Further attributes that the agent of a replicated resource reports on each node while it
@@ -221,6 +222,7 @@ impl Lab {
             asks_first: false,
             old_versions: SortedSet::new(),
             former: SortedSet::new(),
+            former_minor: crm_core::data::encoding::MINOR_LOWEST,
             data_on_standbys: false,
             working_disks: SortedSet::new(),
             hanging_calls: SortedSet::new(),

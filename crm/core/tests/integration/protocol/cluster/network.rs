@@ -46,23 +46,25 @@ impl Lab {
         minor: u8,
     ) -> Option<Packet> {
         let mut packet = packet;
+        let former = self.former_minor;
         if self.former.contains(from) {
-            packet.minor_highest = 2;
+            packet.minor_highest = former;
+            packet.minor_lowest = packet.minor_lowest.min(former);
         }
         // Inside it is the present program, which has to know that it plays an older one.
         let receiver = self.machines.get_mut(to).filter(|_| self.former.contains(to));
         if let Some(node) = receiver.and_then(|it| it.node.as_mut()) {
             let mut versions = node.versions().clone();
-            versions.insert(to.clone(), 2);
+            versions.insert(to.clone(), former);
             node.recall_versions(versions);
         }
         let (lowest, highest) = (packet.minor_lowest, packet.minor_highest);
-        if self.former.contains(to) && lowest > 2 {
+        if self.former.contains(to) && lowest > former {
             let text = format!("{to} refuses {from}, which speaks protocol {lowest} to {highest}");
             self.log.push(text);
             return None;
         }
-        let minor = if self.former.contains(from) { 2 } else { minor };
+        let minor = if self.former.contains(from) { minor.min(former) } else { minor };
         read_packet(&write_packet(&packet, minor).ok()?).ok()
     }
 

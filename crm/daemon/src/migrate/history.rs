@@ -1,80 +1,32 @@
-//! Events as the releases up to protocol minor 3 write and read them.
+//! Events as older releases have stored them. An event is migrated where it enters: from a file of
+//! the history, or from a peer.
 //!
-//! Their events have no `data`, and they decide on phrases in the text. [`upgrade`] recovers the
-//! data from such a text. [`downgrade`] gives an event the text that those releases understand.
-//! The history is stored and exchanged in downgraded form, and its readers upgrade it.
-//!
-//! **The phrases in this file must never change.**
+//! Before release 0.2.0 events had no `data`, so it is recovered from their text. Up to 0.6.0, five
+//! kinds were stored with those texts, beside their data.
 
-use crate::data::status::event::{
+use crm_api::parse_alert_note;
+use crm_core::data::status::event::{
     Event, EventData, GrantChange, MoveMotive, OperatorAction, RestartCount,
 };
-use crate::types::time::Span;
+use crm_core::types::time::Span;
 
 const OPERATOR_STOP: &str = "it is stopped by an operator";
 const OPERATOR_MOVE: &str = "an operator sent it there";
-const ALERT_SENT: &str = "operators are told: ";
 const LEAVES: &str = "this node leaves: its groups move or stop";
 const KEEPS: &str = "this node ends and keeps everything running";
 const RESTARTING: &str = "; restarting it and what follows it in place (";
 
-/// Replaces the text of an event if an earlier release searches it.
-pub fn downgrade(event: &mut Event) {
-    if let Some(text) = earlier_text(&event.data) {
-        event.text = text;
+/// Gives an event its data and its present wording.
+pub(crate) fn upgrade(event: &mut Event) {
+    match event.data {
+        EventData::Other => event.data = parse(event).unwrap_or_default(),
+        EventData::Decided { .. }
+        | EventData::ResourceRestarting { .. }
+        | EventData::Operator { .. }
+        | EventData::DaemonEnding { .. }
+        | EventData::AlertSent { .. } => event.text = event.data.to_string(),
+        _ => {}
     }
-}
-
-/// Gives an event of any release the data that programs decide on, and undoes [`downgrade`].
-pub fn upgrade(event: &mut Event) {
-    if event.data == EventData::Other {
-        event.data = parse(event).unwrap_or_default();
-    } else if earlier_text(&event.data).is_some() {
-        event.text = event.data.to_string();
-    }
-}
-
-/// The text of the request with which `crm alerts` tells a daemon of any release what it has sent.
-#[must_use]
-pub fn alert_note(message: &str, keys: &[String]) -> String {
-    format!("{ALERT_SENT}{message} [{}]", keys.join(", "))
-}
-
-/// The reverse of [`alert_note`].
-#[must_use]
-pub fn parse_alert_note(text: &str) -> EventData {
-    let text = text.strip_prefix(ALERT_SENT).unwrap_or(text);
-    let parts = text.strip_suffix(']').and_then(|text| text.rsplit_once(" ["));
-    let (message, keys) = parts.unwrap_or((text, ""));
-    let keys = keys.split_terminator(", ").map(str::to_owned).collect();
-    EventData::AlertSent { message: message.to_owned(), keys }
-}
-
-fn earlier_text(data: &EventData) -> Option<String> {
-    Some(match data {
-        EventData::Decided { group, change, motive, reason } => {
-            let reason = match motive {
-                MoveMotive::OperatorStop => OPERATOR_STOP,
-                MoveMotive::OperatorMove => OPERATOR_MOVE,
-                MoveMotive::Placement => reason,
-            };
-            match change {
-                GrantChange::Assigned { to } => format!("group {group} granted to {to}: {reason}"),
-                GrantChange::StopOrdered { on } => format!("group {group} ends on {on}: {reason}"),
-                _ => return None,
-            }
-        }
-        EventData::ResourceRestarting { reason, restart, .. } => {
-            let RestartCount { number, allowed, window } = restart;
-            format!("{reason}{RESTARTING}{number} of {allowed} within {window})")
-        }
-        EventData::Operator { by, command, .. } => format!("{by}: {command}"),
-        EventData::DaemonEnding { by, leaves } => {
-            format!("asked by {by}: {}", if *leaves { LEAVES } else { KEEPS })
-        }
-        EventData::AlertSent { message, keys } => alert_note(message, keys),
-        _ => return None,
-    })
 }
 
 /// Only these events had fields that were read from the text.
@@ -245,28 +197,16 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_release_gets_its_own_texts_and_this_one_gets_the_present_wording() {
+    fn an_event_with_data_and_an_older_text_gets_the_present_wording() {
         for (text, data) in samples() {
-            let original = Event::from(data);
-            let mut stored = original.clone();
-            downgrade(&mut stored);
-            assert_eq!(stored.text, text);
-            assert_eq!(read(json!(stored)), original);
+            let present = Event::from(data);
+            assert_eq!(read(json!(Event { text: text.to_owned(), ..present.clone() })), present);
         }
     }
 
     #[test]
-    fn an_operator_s_stop_keeps_its_phrase_whatever_the_reason_says_today() {
-        let change = GrantChange::StopOrdered { on: "alpha".into() };
-        let (motive, reason) = (MoveMotive::OperatorStop, "any other wording".into());
-        let mut event = EventData::Decided { group: "web".into(), change, motive, reason }.into();
-        downgrade(&mut event);
-        assert_eq!(event.text, "group web ends on alpha: it is stopped by an operator");
-    }
-
-    #[test]
     fn an_event_without_readable_data_is_known_by_its_kind() {
-        use crate::data::status::event::EventCode;
+        use crm_core::data::status::event::EventCode;
         for data in
             [json!(null), json!({"code": "from-the-future"}), json!({"code": "fenced", "node": 7})]
         {
