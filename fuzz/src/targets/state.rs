@@ -3,14 +3,14 @@
 use crate::planted;
 use crate::talk::Talk;
 use crm_core::data::encoding::read_stored;
-use crm_core::data::encoding::{MINOR_HIGHEST, MINOR_LOWEST};
+use crm_core::data::encoding::{MINOR_HIGHEST, MINOR_UNTAGGED};
 use crm_daemon::fuzzing::{decode_state, encode_state};
 
 pub fn feed(data: &[u8]) {
     if let Ok(stored) = decode_state(data) {
         assert_eq!(decode_state(&encode_state(&stored)).as_ref(), Ok(&stored));
     }
-    let inside = [MINOR_HIGHEST, MINOR_LOWEST].map(|minor| read_stored(minor, data));
+    let inside = [MINOR_HIGHEST, MINOR_UNTAGGED].map(|minor| read_stored(minor, data));
     if let Some(stored) = inside.into_iter().find_map(Result::ok) {
         let vote = stored.vote.clone();
         let _ = Talk::from(stored);
