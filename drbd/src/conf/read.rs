@@ -23,7 +23,7 @@ pub fn read(
     let items = &tree.items;
     let (era, faults) = detect_version(items);
     let mut configuration = Configuration { era, faults: tree.faults, ..Configuration::default() };
-    if items.is_empty() {
+    if items.is_empty() && configuration.faults.is_empty() {
         configuration.faults.push(Finding {
             severity: Severity::Warning,
             harm: Harm::Other,
