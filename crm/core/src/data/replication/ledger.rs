@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ledger {
-    /// The node whose data count: the last one that was granted the role.
+    /// The node whose data count: the last one that was granted the role, or named to open next.
     pub primary: NodeId,
     /// The identifier that all copies of this database share. It is empty from an adoption until
     /// that primary has opened.
@@ -23,7 +23,7 @@ pub struct Ledger {
     pub(super) vacant: Option<Stamp>,
     pub(super) opened: bool,
     pub(super) former: Option<NodeId>,
-    /// The standbys that count. No other one is in sync, whatever a server says.
+    /// The standbys with an entry. No other one is in sync, whatever a server says.
     pub standbys: SortedMap<NodeId, Standby>,
     /// Oldest first. The first one tells how the cluster found the service.
     pub promotions: Vec<Promotion>,
@@ -76,13 +76,17 @@ pub struct Promotion {
 }
 
 /// The cluster's view of a standby: how much of the data it is known to have. `settle` in
-/// `replication/sync_standby.rs` makes the changes.
+/// `replication/sync_standby.rs` makes the changes that are listed at each state.
 ///
 /// A standby begins without an entry, and does not count. It gets one when it streams within the
-/// limits of lag: `Near` with `sync: off`, otherwise `Joining`. A new primary, or a change to or
-/// from `sync: off`, ends every entry. With `sync: required`, a primary without any entry makes
-/// all standbys `Joining` at once. An operator's request for a new copy resets an entry to
-/// `Joining`.
+/// limits of lag: `Near` with `sync: off`, otherwise `Joining`. One that is `asynchronous` gets
+/// none. These changes apply in every state:
+///
+/// - No entry: there is a new primary, `sync` changes to or from `off`, or the node leaves the
+///   service. Also if its stream was interrupted, and it has no position when the primary stops.
+/// - `Joining`: an operator asks for a new copy, or `forget_sync_state` doubts its data.
+/// - With `sync: required`, a service that was once paired and has no entry makes all standbys
+///   `Joining` at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SyncState {
@@ -111,7 +115,7 @@ pub enum SyncState {
 #[serde(default)]
 pub struct Standby {
     pub standing: SyncState,
-    /// The record that took it in.
+    /// The version of the record in which it last became `Joining` or `Near`. This is no time.
     pub since: Stamp,
 }
 

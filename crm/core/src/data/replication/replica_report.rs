@@ -24,7 +24,7 @@ pub enum Server {
     #[default]
     Unknown,
     Stopped,
-    /// The node makes a standby of its data: it recovers, rewinds or copies them.
+    /// `start` recovers, rewinds or copies the data, for a standby or before a promotion.
     Starting,
     Standby,
     Primary,

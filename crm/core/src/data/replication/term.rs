@@ -23,8 +23,8 @@ const PROMOTIONS_MAX: usize = 16;
 /// `Opening` only until the coordinator finds that it has no grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Term {
-    /// The node holds the grant, and has not reported yet that it takes writes. No other copy is
-    /// changed to follow it.
+    /// The node holds the grant, and has not reported yet that it takes writes. No running
+    /// standby is redirected to it.
     ///
     /// - `Serving`, by `open`: it reports that it runs as the primary.
     /// - `Vacant`, by `vacate`: its grant has ended, as after a failed promotion.
@@ -48,7 +48,8 @@ pub enum Term {
     /// - `Vacant`, by `force` or `adopt`: an operator chooses the data that count. It is `Opening`
     ///   if the operator forces the node that still holds the grant.
     /// - `Vacant`, by `end_rollback`: the data are back, or a standby with a score may take over
-    ///   by itself. While the grant is still held, the earlier term resumes instead.
+    ///   by itself. While the grant is still held, the earlier term resumes instead. A rollback
+    ///   that has diverged never ends this way.
     RolledBack(Rollback),
 }
 
@@ -143,7 +144,7 @@ impl Ledger {
 
 /// The changes from one term to another.
 impl Ledger {
-    /// No node holds the grant in the record `next`.
+    /// No node holds the grant in the record `next`. Each pass of the planner calls this or `grant`.
     pub(crate) fn vacate(&mut self, next: Stamp) {
         self.vacant.get_or_insert(next);
         debug_assert_matches!(self.term(), Term::Vacant(_) | Term::RolledBack(_));

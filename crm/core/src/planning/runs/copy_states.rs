@@ -12,7 +12,7 @@ use crm_collections::SortedMap;
 
 /// The state of a service on one online node, in the order in which nodes are restarted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum CopyState {
+pub(super) enum CopyHealth {
     Stopped,
     Unhealthy,
     Healthy,
@@ -20,26 +20,31 @@ pub(super) enum CopyState {
     Unknown,
 }
 
-pub(super) fn copy_state(next: &Record, id: &GroupId, node: &NodeId, report: &Report) -> CopyState {
+pub(super) fn copy_state(
+    next: &Record,
+    id: &GroupId,
+    node: &NodeId,
+    report: &Report,
+) -> CopyHealth {
     let service = ServiceId::new(id.as_str());
     if let Some(ledger) = next.ledgers.get(&service) {
         let phase = report.groups.get(id).map(|group| group.phase);
-        let Some(copy) = report.copies.get(&service) else { return CopyState::Unknown };
+        let Some(copy) = report.copies.get(&service) else { return CopyHealth::Unknown };
         let is_joining = ledger.standing(node) == Some(SyncState::Joining);
         return match copy.server {
-            Server::Stopped => CopyState::Stopped,
-            Server::Primary if phase == Some(GroupPhase::Running) => CopyState::Healthy,
-            Server::Standby if copy.streams && !is_joining => CopyState::Healthy,
-            _ => CopyState::Unhealthy,
+            Server::Stopped => CopyHealth::Stopped,
+            Server::Primary if phase == Some(GroupPhase::Running) => CopyHealth::Healthy,
+            Server::Standby if copy.streams && !is_joining => CopyHealth::Healthy,
+            _ => CopyHealth::Unhealthy,
         };
     }
-    let Some(need) = report.needs.get(id.as_str()) else { return CopyState::Unknown };
+    let Some(need) = report.needs.get(id.as_str()) else { return CopyHealth::Unknown };
     match (need.phase.unwrap_or_default(), need.state) {
-        (GroupPhase::Unknown | GroupPhase::StopFailed, _) => CopyState::Unknown,
-        (GroupPhase::Stopped | GroupPhase::Failed, _) => CopyState::Stopped,
-        (GroupPhase::Running, NeedState::Pending | NeedState::Unknown) => CopyState::Unknown,
-        (_, NeedState::Healthy) if !need.wavering => CopyState::Healthy,
-        _ => CopyState::Unhealthy,
+        (GroupPhase::Unknown | GroupPhase::StopFailed, _) => CopyHealth::Unknown,
+        (GroupPhase::Stopped | GroupPhase::Failed, _) => CopyHealth::Stopped,
+        (GroupPhase::Running, NeedState::Pending | NeedState::Unknown) => CopyHealth::Unknown,
+        (_, NeedState::Healthy) if !need.wavering => CopyHealth::Healthy,
+        _ => CopyHealth::Unhealthy,
     }
 }
 
@@ -49,7 +54,7 @@ pub(super) fn copy_states(
     next: &Record,
     id: &GroupId,
     nodes: &SortedMap<NodeId, NodeSituation>,
-) -> SortedMap<NodeId, CopyState> {
+) -> SortedMap<NodeId, CopyHealth> {
     let mut states = SortedMap::new();
     for (node, situation) in nodes {
         let state = match situation {
@@ -57,11 +62,11 @@ pub(super) fn copy_states(
                 let Some(report) = scene.report_of(node) else { continue };
                 let is_held_up = fails_added_service(next, scene.cluster, id, (node, report));
                 match copy_state(next, id, node, report) {
-                    CopyState::Healthy if is_held_up => CopyState::Unhealthy,
+                    CopyHealth::Healthy if is_held_up => CopyHealth::Unhealthy,
                     state => state,
                 }
             }
-            NodeSituation::Joining => CopyState::Unknown,
+            NodeSituation::Joining => CopyHealth::Unknown,
             _ => continue,
         };
         states.insert(node.clone(), state);
@@ -82,7 +87,7 @@ fn fails_added_service(
             && !next.intents.stops(added)
             && !next.intents.in_maintenance(added)
             && !next.awaits_former_service(added, node)
-            && copy_state(next, added, node, report) != CopyState::Healthy
+            && copy_state(next, added, node, report) != CopyHealth::Healthy
     })
 }
 
@@ -91,12 +96,12 @@ pub(super) fn working_updated_copies(
     next: &Record,
     cluster: &Cluster,
     id: &GroupId,
-    states: &SortedMap<NodeId, CopyState>,
+    states: &SortedMap<NodeId, CopyHealth>,
 ) -> usize {
     let working = states.iter().filter(|(node, state)| {
         cluster.has_service_on(id, node)
             && next.earlier_definition(id, node).is_none()
-            && **state == CopyState::Healthy
+            && **state == CopyHealth::Healthy
     });
     working.count()
 }

@@ -4,7 +4,7 @@
 //! Each step is in the record, so the restart outlives the command, a daemon's reload and a change
 //! of the coordinator.
 
-use super::copy_states::{CopyState, copy_state};
+use super::copy_states::{CopyHealth, copy_state};
 use super::rollout::update_node;
 use crate::data::packet::{GroupPhase, Report};
 use crate::data::record::{GrantState, Record, RestartStep, RollingRestart};
@@ -81,7 +81,7 @@ pub(super) fn advance_restarts(
                 // A primary that prepares its move still holds its grant.
                 let target = placement.groups().get(&id).and_then(|choice| choice.node.as_ref());
                 let waits =
-                    (awaits_groups || target == Some(&node)) && state == Some(CopyState::Healthy);
+                    (awaits_groups || target == Some(&node)) && state == Some(CopyHealth::Healthy);
                 if !waits && groups_have_left(spec, &node, report, next, cluster, placement) {
                     Next::Step(RestartStep::Stop)
                 } else {
@@ -92,7 +92,7 @@ pub(super) fn advance_restarts(
                 let report = scene.report_of(&node);
                 match report.filter(|report| report.applied >= restart.since) {
                     None => Next::Wait,
-                    Some(report) if copy_state(next, &id, &node, report) == CopyState::Stopped => {
+                    Some(report) if copy_state(next, &id, &node, report) == CopyHealth::Stopped => {
                         Next::Step(RestartStep::Start)
                     }
                     Some(report) => match report.refused_restart(&id) {

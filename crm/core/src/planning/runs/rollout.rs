@@ -5,7 +5,7 @@
 //! rollout stops at the first node that fails, and a rollback touches only that node.
 
 use super::Runs;
-use super::copy_states::{CopyState, copy_state, copy_states, crashes, working_updated_copies};
+use super::copy_states::{CopyHealth, copy_state, copy_states, crashes, working_updated_copies};
 use super::trial::{SHORT_TRIAL, TRIAL_AFTER_A_CRASH, trial};
 use crate::data::record::{GrantState, Record, RestartStep, RollingRestart};
 use crate::data::status::NeedState;
@@ -131,7 +131,7 @@ impl Runs {
             let need = report.and_then(|report| report.needs.get(id.as_str()));
             let is_awaited =
                 awaits_groups && need.is_some_and(|need| need.state == NeedState::Pending);
-            let is_healthy = states.get(&node) == Some(&CopyState::Healthy);
+            let is_healthy = states.get(&node) == Some(&CopyHealth::Healthy);
             let is_broken = !is_healthy && !is_awaited;
 
             if is_due || is_broken {
@@ -207,7 +207,7 @@ impl Runs {
             && report.applied.epoch == next.stamp.epoch
             && report.refused_restart(id).is_none()
             && (report.applied < instructions.last()
-                || copy_state(next, id, node, report) != CopyState::Unknown);
+                || copy_state(next, id, node, report) != CopyHealth::Unknown);
         !report_is_due_or_has_come
     }
 
@@ -237,7 +237,7 @@ fn next_node(
     next: &mut Record,
     cluster: &Cluster,
     id: &GroupId,
-    states: &SortedMap<NodeId, CopyState>,
+    states: &SortedMap<NodeId, CopyHealth>,
 ) -> Result<Option<NodeId>, NodeId> {
     let wanted = cluster.nodes.iter().map(|node| &node.id).filter(|node| {
         cluster.has_service_on(id, node)
@@ -250,24 +250,24 @@ fn next_node(
 
     // Each node stops a removed service by itself, so a failed stop holds no other node up.
     if cluster.service_group(id).is_none() && next.owner(id).is_none() {
-        for (node, _) in outdated.iter().filter(|(_, state)| **state == CopyState::Stopped) {
+        for (node, _) in outdated.iter().filter(|(_, state)| **state == CopyHealth::Stopped) {
             update_node(next, id, node);
         }
     }
 
     for (node, state) in &updated {
-        if wanted.contains(node) && **state != CopyState::Healthy {
+        if wanted.contains(node) && **state != CopyHealth::Healthy {
             return Err((*node).clone());
         }
     }
-    if let Some((node, _)) = outdated.iter().find(|(_, state)| **state == CopyState::Unknown) {
+    if let Some((node, _)) = outdated.iter().find(|(_, state)| **state == CopyHealth::Unknown) {
         return Err((*node).clone());
     }
 
     let is_held = next.grants.get(id).is_some_and(|grant| grant.state == GrantState::Held);
     let ledger = next.ledgers.get(&ServiceId::new(id.as_str()));
     let lacks_primary = ledger.is_some_and(|ledger| !is_held || !ledger.is_served());
-    for (node, _) in outdated.iter().filter(|(_, state)| **state == CopyState::Stopped) {
+    for (node, _) in outdated.iter().filter(|(_, state)| **state == CopyHealth::Stopped) {
         let has_failed = next.failures.get(id).is_some_and(|nodes| nodes.contains_key(node));
         if (!wanted.contains(node) || (lacks_primary && has_failed)) && next.owner(id) != Some(node)
         {
@@ -292,10 +292,10 @@ fn next_node(
 
     // The last copy that works waits for an absent node to try the new definition.
     let can_serve = |other: &NodeId| {
-        states.get(other) == Some(&CopyState::Healthy) && !next.intents.empties(other)
+        states.get(other) == Some(&CopyHealth::Healthy) && !next.intents.empties(other)
     };
     let mut others = wanted.iter().copied().filter(|other| *other != node);
-    let is_last_working = *state == CopyState::Healthy && !others.clone().any(can_serve);
+    let is_last_working = *state == CopyHealth::Healthy && !others.clone().any(can_serve);
     match others.next() {
         Some(absent) if is_last_working => Err(absent.clone()),
         _ => Ok(Some(node.clone())),

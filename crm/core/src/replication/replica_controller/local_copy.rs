@@ -8,8 +8,8 @@ use crate::types::id::{NodeId, Stamp};
 /// status check may find it in any other state than the expected one.
 ///
 /// - A standby goes `Stopped`, `Starting`, `Standby`.
-/// - A promotion goes `Standby`, `CatchingUp`, `Primary`.
-/// - A primary that starts again goes `Stopped`, `Starting`, `CatchingUp`, `Primary`.
+/// - A promotion goes `Standby`, `AwaitingStandbys`, `Primary`.
+/// - A primary that starts again goes `Stopped`, `Starting`, `AwaitingStandbys`, `Primary`.
 /// - A primary never becomes a standby while it runs. `demote` and `stop` both lead from every
 ///   state to `Stopped`, or to `Unknown` if they fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +18,7 @@ pub(super) enum CopyState<'a> {
     /// running, and keeps its role.
     ///
     /// - The state that the next successful check finds.
+    /// - `Starting`, by `start`: the executor asks for the primary.
     /// - `Stopped`, by `stop`: without the grant, after `fall` failed checks.
     Unknown,
     /// No server runs.
@@ -27,14 +28,14 @@ pub(super) enum CopyState<'a> {
     /// `start` recovers, rewinds or copies the data, or has just ended.
     ///
     /// - `Standby`, by the next status check.
-    /// - `CatchingUp`, by `promote`: the executor has asked for the primary.
+    /// - `AwaitingStandbys`, by `promote`: the executor has asked for the primary.
     Starting,
     /// The server takes no writes. It has the role `standby` while it streams within the limits of
     /// lag. `follows` is the primary that its last `start` named, unless it needs another `start`.
     ///
-    /// - `Standby` again, by `start`: another primary serves than the one it follows. A standby
-    ///   with a score that does not stream passes through `Starting`.
-    /// - `CatchingUp`, by `promote`: the node has the grant, its readers have left, and its
+    /// - `Standby` again, by `start`: another primary serves than the one it follows, or its agent
+    ///   asks for that. A standby with a score that does not stream passes through `Starting`.
+    /// - `AwaitingStandbys`, by `promote`: the node has the grant, its readers have left, and its
     ///   position is confirmed (R29).
     /// - `Stopped`, by `stop`: for the reasons in `why_stop`.
     Standby { follows: Option<&'a NodeId> },
@@ -43,7 +44,7 @@ pub(super) enum CopyState<'a> {
     ///
     /// - `Primary`: every standby that is in sync has those commits. At once if there is none.
     /// - `RolledBack`: as from `Primary`.
-    CatchingUp,
+    AwaitingStandbys,
     /// The server takes writes. It has the role `primary` if this node holds the grant.
     ///
     /// - `Stopped`, by `demote` when the executor stops the role, or by `stop` without the grant.
@@ -73,10 +74,10 @@ pub(super) struct LocalCopy {
     /// This daemon has seen the primary run here, or the grant was given after the daemon's start.
     pub(super) may_reopen: bool,
     follows: Option<NodeId>,
-    is_catching_up: bool,
+    awaits_standbys: bool,
 }
 
-hash_by!(LocalCopy: report role rollback restarted follows is_catching_up;
+hash_by!(LocalCopy: report role rollback restarted follows awaits_standbys;
     without was_left_stopped may_reopen);
 
 impl LocalCopy {
@@ -87,7 +88,7 @@ impl LocalCopy {
             Server::Starting => CopyState::Starting,
             Server::Standby => CopyState::Standby { follows: self.follows.as_ref() },
             Server::Primary if self.rollback.is_some() => CopyState::RolledBack,
-            Server::Primary if self.is_catching_up => CopyState::CatchingUp,
+            Server::Primary if self.awaits_standbys => CopyState::AwaitingStandbys,
             Server::Primary => CopyState::Primary,
         }
     }
@@ -119,19 +120,19 @@ impl LocalCopy {
 
     /// `promote` has succeeded.
     pub(super) fn promote(&mut self) -> &mut CopyReport {
-        self.is_catching_up = true;
+        self.awaits_standbys = true;
         self.set_server(Server::Primary)
     }
 
     /// The standbys have all that the primary has recovered.
     pub(super) fn finish_catching_up(&mut self) {
-        std::debug_assert_matches!(self.state(), CopyState::CatchingUp);
-        self.is_catching_up = false;
+        std::debug_assert_matches!(self.state(), CopyState::AwaitingStandbys);
+        self.awaits_standbys = false;
     }
 
     /// `stop` or `demote` has ended.
     pub(super) fn stop(&mut self, has_succeeded: bool) {
-        (self.is_catching_up, self.follows) = (false, None);
+        (self.awaits_standbys, self.follows) = (false, None);
         self.set_server(if has_succeeded { Server::Stopped } else { Server::Unknown });
     }
 

@@ -193,7 +193,7 @@ impl ReplicaController {
             _ if !orders.wanted => Some("no standby is wanted on this node"),
             // The cluster takes over the first primary as it runs.
             _ if orders.names_own() && ledger.promotions.is_empty() => None,
-            CopyState::CatchingUp | CopyState::Primary | CopyState::RolledBack => {
+            CopyState::AwaitingStandbys | CopyState::Primary | CopyState::RolledBack => {
                 Some("it runs as a primary without the grant")
             }
             CopyState::Unknown if self.checks.failures < self.service.fall => None,

@@ -144,7 +144,8 @@ impl ReplicaController {
             }
             self.answer(result);
         } else if orders.phase == GroupPhase::Running {
-            let works = matches!(self.copy.state(), CopyState::CatchingUp | CopyState::Primary);
+            let works =
+                matches!(self.copy.state(), CopyState::AwaitingStandbys | CopyState::Primary);
             self.checks.unreported =
                 (self.checks.silence.is_some() && !call.cancelled).then_some(result);
             if !works || !call.cancelled {
@@ -191,7 +192,7 @@ impl ReplicaController {
         let streamed = streaming(&self.feed);
         match self.copy.state() {
             CopyState::RolledBack => self.set_role(None, ROLLED_BACK),
-            CopyState::CatchingUp | CopyState::Primary if orders.names_own() => {
+            CopyState::AwaitingStandbys | CopyState::Primary if orders.names_own() => {
                 let holders = orders.ledger.map(Ledger::holders).unwrap_or_default();
                 self.commits_wait = report.awaits.is_some();
                 if !self.tracks_standbys(&copy) {
@@ -206,7 +207,7 @@ impl ReplicaController {
                     self.set_role(Some(PRIMARY), "");
                 }
             }
-            CopyState::CatchingUp | CopyState::Primary => {
+            CopyState::AwaitingStandbys | CopyState::Primary => {
                 self.set_role(None, "its server runs as a primary without the grant")
             }
             CopyState::Stopped => self.set_role(None, "its server does not run"),
@@ -255,9 +256,9 @@ impl ReplicaController {
         }
     }
 
-    /// Ends [`CopyState::CatchingUp`] when the standbys have what the primary has recovered.
+    /// Ends [`CopyState::AwaitingStandbys`] when the standbys have what the primary has recovered.
     pub(super) fn open_to_clients(&mut self, orders: &Orders<'_>) {
-        let (Some(ledger), CopyState::CatchingUp) = (orders.ledger, self.copy.state()) else {
+        let (Some(ledger), CopyState::AwaitingStandbys) = (orders.ledger, self.copy.state()) else {
             return;
         };
         let has_all =
