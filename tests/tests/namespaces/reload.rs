@@ -64,7 +64,6 @@ fn a_reload_is_refused_while_the_next_daemon_could_not_rejoin() {
     for (fault, words, repair) in [
         ("mv state/state s; echo x >state/state", "state/state", "mv s state/state"),
         ("mv state/state s", "belongs to no cluster", "mv s state/state"),
-        ("echo beta 7 >state/versions", "to 0.6.0 first", "echo beta 9 >state/versions"),
         ("echo x >run/ops/x.json", "x.json is damaged", "rm run/ops/x.json"),
         ("mount --bind -o ro state state", "Read-only file system", "umount -l state"),
         ("mv bin/crmd crmd", "cannot be executed", "mv crmd bin/crmd"),
@@ -77,8 +76,7 @@ fn a_reload_is_refused_while_the_next_daemon_could_not_rejoin() {
         install_script(alpha, broken);
         refused(&lab, "gave no result");
     }
-    // The answer of 0.5.0, while the state holds nothing that it could not read.
-    install_script(alpha, r#"echo '{"node":"alpha","stamp":{"epoch":99,"version":99}}'"#);
+    install_script(alpha, "echo crmd 0.5.0");
     refused(&lab, "too old to run beside");
     lab.node_mut("alpha").upgrade(&crm_program());
     wait_whole(&lab);

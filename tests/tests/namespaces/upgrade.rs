@@ -143,6 +143,20 @@ fn upgrade_of_three_nodes_there_and_back_while_their_groups_run() {
     there_and_back(THREE);
 }
 
+#[test]
+#[ignore = "needs a release: tests/run upgrade"]
+fn upgrade_is_refused_beside_a_node_that_last_ran_an_older_release() {
+    let lab = found(TWO);
+    let alpha = lab.node("alpha");
+    let before = alpha.status().incarnation;
+    std::fs::write(alpha.disk.join("state/versions"), "beta 7\n").expect("the file");
+    alpha.install(&crm_program());
+
+    let done = alpha.run("crm", &["keep"]);
+    assert!(done.code == 3 && done.stderr.contains("to 0.6.0 first"), "{done:?}");
+    assert_eq!(alpha.status().incarnation, before);
+}
+
 /// The cluster runs `first`, and gets a witness and then a node that run `second`. The other nodes
 /// follow, and the witness's vote then lets one of them go on alone.
 fn witness_and_joining_node(first: &Path, second: &Path) {

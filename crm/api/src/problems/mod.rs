@@ -26,6 +26,7 @@ mod second_copies;
 mod server_settings;
 mod services;
 mod starvation;
+mod too_old;
 mod witness_store;
 
 pub use advice::steps_to_allow;

@@ -1,7 +1,7 @@
 //! Nodes that are silent, powered off, away, or reachable but not taking part in the cluster.
 
 use super::advice::is_being_rebooted;
-use super::{ClusterProblem, ProblemInput, ProblemKind, links, quorum};
+use super::{ClusterProblem, ProblemInput, ProblemKind, links, quorum, too_old};
 use crate::formatting::left;
 use crate::node_history::{Fenced, LastReport, NodeHistory};
 use crm_core::data::status::event::{FenceCause, SilenceFinding};
@@ -18,8 +18,12 @@ const FENCING_TAKES: Duration = Duration::from_secs(60);
 
 pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     let nodes = seen.status.nodes.iter();
-    let of = |node| [problem(node, seen), refused_reload(node, seen), restarted(node, seen)];
-    nodes.flat_map(of).flatten().collect()
+    let of = |node| {
+        let state = too_old::problem(node, seen.status).or_else(|| problem(node, seen));
+        [state, refused_reload(node, seen), restarted(node, seen)]
+    };
+    let witness = seen.status.witness.as_ref().and_then(|it| too_old::problem(it, seen.status));
+    nodes.flat_map(of).flatten().chain(witness).collect()
 }
 
 fn refused_reload(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> {

@@ -1,6 +1,6 @@
 //! A lost quorum. It is an outage unless every group is known to be served.
 
-use super::{ClusterProblem, Gravity, ProblemInput, ProblemKind, links};
+use super::{ClusterProblem, Gravity, ProblemInput, ProblemKind, links, too_old};
 use crate::formatting::names;
 use crate::served::{is_served, runs};
 use crm_core::data::status::{
@@ -61,6 +61,9 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
             }
         };
         return Some(problem.why(cause.to_string()).next(next));
+    }
+    if let Some(cause) = voters(status).find_map(|node| too_old::problem(node, status)) {
+        return Some(problem.why(cause.why).next(cause.next));
     }
     let silent: Vec<&NodeId> = voters(status).filter(|it| !is_heard(it)).map(|it| &it.id).collect();
     let unreachable = warnings.iter().find_map(|warning| match warning {

@@ -776,3 +776,17 @@ fn many_equal_risks_of_the_configuration_share_a_line() {
         "{merged:?}"
     );
 }
+
+#[test]
+fn a_witness_that_is_too_old_is_a_risk_and_explains_a_lost_quorum() {
+    let mut status = status(Vec::new());
+    status.witness = Some(NodeStatus { voter: true, ..node("witness", NodeState::Joining) });
+    let advising = |status: &Status| {
+        found(status).iter().filter(|it| it.next.contains("to 0.6.0 first")).count()
+    };
+    for (minor, quorum, expected) in [(8, true, 0), (8, false, 0), (7, true, 1), (7, false, 2)] {
+        status.versions.insert("witness".into(), minor);
+        status.quorum = quorum;
+        assert_eq!(advising(&status), expected, "{minor} {quorum}");
+    }
+}

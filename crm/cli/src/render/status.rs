@@ -91,10 +91,7 @@ fn versions(status: &Status) -> String {
     }
     let each: Vec<String> =
         status.versions.iter().map(|(node, minor)| format!("{node} {minor}")).collect();
-    format!(
-        "versions differ (protocol): {}; newer configuration keys wait for the oldest\n",
-        each.join(", ")
-    )
+    format!("versions differ (protocol): {}; finish the upgrade\n", each.join(", "))
 }
 
 fn nodes(status: &Status, output: &Output) -> String {

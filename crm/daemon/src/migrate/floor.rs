@@ -11,15 +11,35 @@ use crm_core::types::id::NodeId;
 /// The major and minor number of the release that speaks [`MINOR_LOWEST`].
 const OLDEST_RELEASE: [u32; 2] = [0, 6];
 
+/// The numbers of a version such as `0.6.0-1`, which compare as releases do.
+fn numbers(version: &str) -> Option<[u32; 2]> {
+    let mut numbers = version.split('.').map(str::parse);
+    Some([numbers.next()?.ok()?, numbers.next()?.ok()?])
+}
+
 /// # Errors
 /// The running daemon, which has this `version`, is too old to be replaced by a reload.
 pub fn refuse_old_daemon(version: &str) -> Result<(), Hinted> {
-    let numbers = Vec::from_iter(version.split('.').map_while(|it| it.parse().ok()));
-    if numbers[..] < OLDEST_RELEASE[..] {
+    if numbers(version).is_some_and(|it| it < OLDEST_RELEASE) {
         let why = format!("crmd {version} keeps running: it is too old for a rolling upgrade");
         return Err(Hinted::new(why, TOO_OLD_ADVICE));
     }
     Ok(())
+}
+
+/// Judges the `result` of a check by the installed program, which has this `version`. An older
+/// one calls a state that it cannot read lost, and advises discarding it.
+pub(crate) fn judge_downgrade<T>(version: &str, result: Result<T, String>) -> Result<T, String> {
+    let reason = match (numbers(version), result) {
+        (Some(installed), _) if installed < OLDEST_RELEASE => {
+            format!("crmd {version} is too old to run beside this release")
+        }
+        (Some(installed), Err(problem)) if Some(installed) < numbers(env!("CARGO_PKG_VERSION")) => {
+            Hinted::from(problem).reason
+        }
+        (_, result) => return result,
+    };
+    Err(format!("{reason}\nhint: keep the state directory, and install the newer package again"))
 }
 
 /// `shown` has the last protocol version of each other node, including removed ones.
@@ -33,7 +53,7 @@ pub(crate) fn refuse_old_members(
     match shown.iter().find(|(node, minor)| **minor < MINOR_LOWEST && is_member(node)) {
         Some((node, _)) => Err(format!(
             "node {node} last ran a release that is too old for a rolling upgrade\nhint: \
-             {TOO_OLD_ADVICE}"
+             {TOO_OLD_ADVICE}. If it is gone for good, remove it from cluster.yaml"
         )),
         None => Ok(()),
     }
@@ -48,6 +68,19 @@ mod tests {
         let versions = ["0.1.0", "0.5.0-r3876c7fa", "0.6.0", "0.6.0-1", "0.10.0", "1.0.0"];
         let refused = versions.map(|version| refuse_old_daemon(version).is_err());
         assert_eq!(refused, [true, true, false, false, false, false]);
+    }
+
+    #[test]
+    fn a_refused_downgrade_never_advises_discarding_the_state() {
+        let lost = || Err::<(), _>("it cannot be read\nhint: move it away".to_owned());
+        for (version, result) in [("0.5.0", Ok(())), ("0.5.0", lost()), ("0.6.0", lost())] {
+            let error = judge_downgrade(version, result).expect_err(version);
+            assert!(error.contains("newer package again") && !error.contains("move"), "{error}");
+        }
+        assert_eq!(judge_downgrade("0.6.0", Ok(())), Ok(()));
+        for version in [env!("CARGO_PKG_VERSION"), "nonsense"] {
+            assert_eq!(judge_downgrade(version, lost()), lost());
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ use crate::options::Options;
 use crate::startup::preflight::{self, Preflight};
 use crate::startup::state_owner;
 use crate::store::peer_versions;
+use crm_core::data::encoding::MINOR_LOWEST;
 use nix::unistd::{AccessFlags, access};
 
 /// Returns the line to print.
@@ -37,7 +38,8 @@ fn check_membership(options: &Options, found: &Preflight) -> Result<(), String> 
     let cluster = crm_config::parse_for_core(&record.config.text).map_err(|error| {
         format!("this version does not understand the configuration in force: {error}")
     })?;
-    if options.for_reload.is_some() {
+    // With such a record, the running daemon refuses those members already.
+    if options.for_reload.is_some() && record.needs < MINOR_LOWEST {
         floor::refuse_old_members(&cluster, &peer_versions::load(&options.state))?;
     }
     let Some(node) = cluster.node(&found.identity.node) else { return Ok(()) };

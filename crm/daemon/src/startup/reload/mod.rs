@@ -22,7 +22,7 @@ pub(crate) struct Successor {
     node: NodeId,
     /// The version of the cluster state that it finds on disk.
     stamp: Stamp,
-    /// False only if the program is too old for a rolling downgrade.
+    /// Always true. The daemon of 0.6.0 would otherwise time the disk itself.
     #[serde(default)]
     has_timed_disk: bool,
 }
@@ -47,13 +47,6 @@ impl Successor {
 
     /// Checks that the next daemon would be the same node, with a state that is no older.
     pub(crate) fn continues(&self, node: &NodeId, stamp: Stamp) -> Result<(), String> {
-        if !self.has_timed_disk {
-            return Err(
-                "it is too old to run beside this release\nhint: install the package again, \
-                and go back one release at a time"
-                    .to_owned(),
-            );
-        }
         if self.node != *node {
             return Err(format!(
                 "it would be node {}, not {node}\nhint: set the host name back",

@@ -2,6 +2,7 @@
 
 use super::{CHECK_TIMEOUT, Successor, timeout_message};
 use crate::executor::{CallContext, ExitReason, Launch, TOKEN};
+use crate::migrate::floor;
 use crm_agents::is_executable;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -14,7 +15,11 @@ pub(crate) async fn check(context: &CallContext) -> Result<Successor, String> {
     let directory = std::env::current_dir().unwrap_or_else(|_| "/".into());
     let check = ["--check".to_owned(), format!("--for-reload={}", directory.display())];
     let (code, output) = run(context, program(), own.chain(check).collect()).await?;
-    Successor::read(code, &output)
+    let (_, version) = run(context, program(), vec!["--version".to_owned()]).await?;
+    floor::judge_downgrade(
+        version.trim().trim_start_matches("crmd "),
+        Successor::read(code, &output),
+    )
 }
 
 /// The path by which this daemon was started; an upgrade may since have replaced the file or a
