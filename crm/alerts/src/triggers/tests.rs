@@ -32,7 +32,7 @@ impl Cluster {
             complete: true,
             coordinator: Some("alpha".into()),
             nodes: NODES.map(|id| NodeStatus::new(id.into(), NodeState::Online)).into(),
-            versions: NODES.map(|id| (id.into(), 4)).into(),
+            versions: NODES.map(|id| (id.into(), crm_core::data::encoding::MINOR_HIGHEST)).into(),
             groups: groups.iter().map(group).collect(),
             ..Status::default()
         };
