@@ -18,6 +18,9 @@ use crate::{Unreadable, clip};
 pub struct ProcDrbd {
     /// `8.4.11`.
     pub version: String,
+    /// The version of the code that really runs. The DRBD 9 of mainline Linux calls itself 8.4.11,
+    /// and names its own version here.
+    pub core: Option<String>,
     /// By minor number.
     pub devices: SortedMap<u32, Device>,
 }
@@ -61,7 +64,12 @@ pub fn read(text: &str) -> Result<ProcDrbd, Unreadable> {
         .and_then(|rest| rest.split_whitespace().next())
         .filter(|version| version.starts_with(|c: char| c.is_ascii_digit()))
         .ok_or_else(|| Unreadable::new("`version: X.Y.Z` as the first line", first))?;
-    let mut proc = ProcDrbd { version: clip(version), devices: SortedMap::new() };
+    let mut words = first.split_whitespace().skip_while(|word| !word.starts_with("core:"));
+    let core = words.next().map(|word| match word.trim_start_matches("core:") {
+        "" => clip(words.next().unwrap_or_default()),
+        attached => clip(attached),
+    });
+    let mut proc = ProcDrbd { version: clip(version), core, devices: SortedMap::new() };
     let mut current: Option<u32> = None;
     for line in lines.map(str::trim) {
         if let Some((minor, rest)) = device_line(line) {
@@ -214,6 +222,12 @@ fn clock(text: &str) -> Option<Duration> {
 }
 
 impl ProcDrbd {
+    /// Whether the code of DRBD 8.4 runs, and not another that only has its interface.
+    #[must_use]
+    pub fn runs_8_4(&self) -> bool {
+        self.core.as_ref().unwrap_or(&self.version).starts_with("8.4.")
+    }
+
     /// The resource whose volumes have these minor numbers; devices that are not there are
     /// volumes of which nothing is known.
     #[must_use]

@@ -60,13 +60,13 @@ fn minors(text: &str) -> Vec<u32> {
 }
 
 /// The lost peer. DRBD 9 passes its node id and a name for every id; 8.4 has one peer and passes
-/// its name. A list of several peers is an error: treating all as lost would mark good copies as
-/// stale.
+/// its name. So does the drbdadm of 8.4 for the DRBD 9 of mainline Linux, which sets the id itself.
+/// A list of several peers is an error: treating all as lost would mark good copies as stale.
 fn peer(variable: impl Fn(&str) -> Option<String>) -> Result<String, String> {
     let (names, source) = match variable("DRBD_PEER_NODE_ID") {
         Some(id) => {
             let source = format!("DRBD_NODE_ID_{}", id.trim());
-            (variable(&source), source)
+            (variable(&source).or_else(|| variable("DRBD_PEER")), format!("{source} or DRBD_PEER"))
         }
         None => match variable("DRBD_PEER") {
             Some(names) => (Some(names), "DRBD_PEER".to_owned()),
@@ -126,6 +126,8 @@ mod tests {
         assert!(told(&unnamed).is_err_and(|why| why.contains("DRBD_NODE_ID_2")));
         let eight = [("DRBD_PEER", "beta"), ("DRBD_PEERS", "beta")];
         assert_eq!(told(&eight), Ok("beta".to_owned()));
+        let mainline = [("DRBD_PEER_NODE_ID", "1"), ("DRBD_PEER", "beta")];
+        assert_eq!(told(&mainline), Ok("beta".to_owned()));
         assert_eq!(told(&[("DRBD_PEERS", "beta")]), Ok("beta".to_owned()));
         assert!(told(&[("DRBD_PEERS", "beta gamma")]).is_err_and(|why| why.contains("beta gamma")));
         assert!(told(&[]).is_err());
