@@ -142,8 +142,11 @@ fn repair(node: &NodeId, fault: &ReadinessFault) -> String {
         ReadinessFault::DiskMounted { writable: true, .. } => format!(
             "unmount it on {node}; no node can take over until then. Two mounts may have damaged the filesystem, so plan an fsck"
         ),
-        ReadinessFault::FileDiffers { .. } | ReadinessFault::FileUnreadable { .. } => {
+        ReadinessFault::FileDiffers { .. } => {
             "copy the right version to the other nodes".to_owned()
+        }
+        ReadinessFault::FileUnreadable { node, .. } => {
+            format!("install its package on {node}, or copy the right version to the other nodes")
         }
         ReadinessFault::NotWritable { .. } => {
             format!("free space or repair the disk on {node}; `df` and `dmesg` there show which")

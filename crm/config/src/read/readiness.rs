@@ -42,7 +42,7 @@ impl Reader<'_> {
     }
 
     fn same_files(&mut self, entry: &Entry) -> Vec<String> {
-        const EXPECTED: &str = "the absolute path of a file";
+        const EXPECTED: &str = "the absolute path of a file or directory, without a final /";
         let mut files = Vec::new();
         for item in items(entry) {
             match self.text(item, "`same_files`", EXPECTED) {

@@ -5,13 +5,18 @@ use super::Effect;
 use super::schedule::ReadinessChecks;
 use crate::consensus::View;
 use crate::data::packet::Message;
-use crate::data::readiness::{FileDigests, FileState, ReadinessFault, compared_files};
+use crate::data::readiness::{
+    FileDigests, FileState, ReadinessFault, compared_files, is_on_volume,
+};
 use crate::env::Env;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
 use crm_collections::SortedMap;
+
+/// How many files of one directory are named. Reports must stay small.
+const NAMED_MAX: usize = 3;
 
 /// What this node knows of the others' files.
 #[derive(Clone, Debug, Default)]
@@ -69,13 +74,46 @@ impl ReadinessChecks {
                     let (path, owner) = (path.clone(), owner.clone());
                     faults.push(ReadinessFault::FileDiffers { path, owner });
                 }
-                (Some(_), Some(_)) => is_complete &= is_recent,
+                (Some(_), Some((owner, _))) => {
+                    let sides = own.zip(theirs.map(|(_, digests)| digests));
+                    let found = sides.into_iter().flat_map(|(own, theirs)| {
+                        differences_below(path, [(&env.id, own), (owner, theirs)])
+                    });
+                    let found = found.filter(|(file, _)| !is_on_volume(cluster, group, file));
+                    faults.extend(found.map(|(_, fault)| fault).take(NAMED_MAX));
+                    is_complete &= is_recent;
+                }
                 (Some(_), None) => is_complete &= owner.is_none(),
                 (None, _) => is_complete = false,
             }
         }
         (is_complete || !faults.is_empty()).then_some(faults)
     }
+}
+
+/// The files in a directory that differ between this node and the owner, who come in that order.
+fn differences_below<'a>(
+    directory: &str,
+    sides: [(&'a NodeId, &'a FileDigests); 2],
+) -> impl Iterator<Item = (&'a String, ReadinessFault)> {
+    let [(_, own), (owner, theirs)] = sides;
+    let prefix = format!("{directory}/");
+    let files = theirs.keys().chain(own.keys().filter(|file| !theirs.contains_key(*file)));
+    let differing =
+        files.filter(move |it| it.starts_with(&prefix) && own.get(*it) != theirs.get(*it));
+    differing.map(move |file| {
+        let unreadable = sides.into_iter().find_map(|(node, digests)| match digests.get(file) {
+            Some(FileState::Content(_)) => None,
+            Some(FileState::Unreadable(reason)) => Some((node.clone(), reason.clone())),
+            None => Some((node.clone(), "it does not exist".to_owned())),
+        });
+        let path = file.clone();
+        let fault = match unreadable {
+            Some((node, reason)) => ReadinessFault::FileUnreadable { path, node, reason },
+            None => ReadinessFault::FileDiffers { path, owner: owner.clone() },
+        };
+        (file, fault)
+    })
 }
 
 pub(super) fn send_digests(
@@ -88,5 +126,35 @@ pub(super) fn send_digests(
         if view.peers().get(node).is_some_and(|peer| peer.alive) {
             out.send(node, Message::FileDigests(digests.clone()));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::id::Digest;
+
+    #[test]
+    fn each_file_that_differs_in_a_directory_is_named_with_the_node_that_lacks_it() {
+        let digests = |files: [(&str, u128); 4]| {
+            FileDigests::from_iter(
+                files.map(|(it, sum)| (it.into(), FileState::Content(Digest(sum)))),
+            )
+        };
+        let own =
+            digests([("/etc/a/edited", 1), ("/etc/a/own", 1), ("/etc/a/same", 1), ("/etc/ab", 1)]);
+        let theirs =
+            digests([("/etc/a/edited", 2), ("/etc/a/new", 1), ("/etc/a/same", 1), ("/etc/ab", 2)]);
+        let (beta, alpha) = (NodeId::new("beta"), NodeId::new("alpha"));
+
+        let found = differences_below("/etc/a", [(&beta, &own), (&alpha, &theirs)]);
+        assert_eq!(
+            Vec::from_iter(found.map(|(_, fault)| fault.to_string())),
+            [
+                "/etc/a/edited differs from the file on alpha",
+                "/etc/a/new cannot be read on beta: it does not exist",
+                "/etc/a/own cannot be read on alpha: it does not exist",
+            ]
+        );
     }
 }

@@ -1,20 +1,19 @@
 //! The readiness checks that need no agent: directories, link addresses, the set-up and
 //! `same_files`.
 
-use super::ReadinessChecked;
+use super::{ReadinessChecked, file_digests};
 use crate::event_sender::EventSender;
 use crate::executor::{CallContext, helper_program};
 use crate::links::parse_address;
 use crate::planned_work::held_addresses::HeldAddresses;
 use crate::setup_checks::fence_wiring::{BMC_QUERY, has_bmc};
 use crate::setup_checks::{drain_faults, fencing_faults, group_faults};
-use crm_core::data::readiness::{FileState, Findings, ReadinessFault, ReadinessOrder, Subject};
-use crm_core::types::id::{Digest, NodeId};
+use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessOrder, Subject};
+use crm_core::types::id::NodeId;
 use crm_linux::interfaces;
-use ring::digest::{Context, SHA256};
 use std::cell::RefCell;
 use std::fs::{self, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::Write;
 use std::net::{IpAddr, UdpSocket};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -24,8 +23,6 @@ use tokio::time::Instant;
 
 /// The file that is written and removed again in each directory.
 const TEST_FILE: &str = "write-test";
-/// Each file is read every few seconds.
-const FILE_BYTES_MAX: u64 = 16 << 20;
 /// A BMC answers slowly, and its address rarely changes.
 const BMC_INTERVAL: Duration = Duration::from_secs(300);
 
@@ -100,9 +97,7 @@ impl Machine {
             findings.setup.extend(fencing_faults(&self.state, cluster, &self.node, bmc));
         }
         for path in &order.files {
-            let state = digest(Path::new(path))
-                .map_or_else(|error| FileState::Unreadable(error.to_string()), FileState::Content);
-            findings.files.insert(path.clone(), state);
+            findings.files.extend(file_digests::of(path));
         }
         findings
     }
@@ -151,27 +146,6 @@ fn is_local_by_route(ip: IpAddr) -> bool {
     ip.is_loopback() || source.is_ok_and(|source| source.ip() == ip)
 }
 
-fn digest(path: &Path) -> io::Result<Digest> {
-    // Opening a pipe or a device could block, or have an effect.
-    let about = fs::metadata(path)?;
-    if !about.is_file() {
-        return Err(io::Error::other("it is not a regular file"));
-    }
-    if about.len() > FILE_BYTES_MAX {
-        return Err(io::Error::other(format!("it is larger than {} MiB", FILE_BYTES_MAX >> 20)));
-    }
-    let mut file = fs::File::open(path)?.take(FILE_BYTES_MAX);
-    let (mut context, mut buffer) = (Context::new(&SHA256), [0; 16 * 1024]);
-    loop {
-        match file.read(&mut buffer)? {
-            0 => break,
-            count => context.update(&buffer[..count]),
-        }
-    }
-    let first = context.finish().as_ref().first_chunk().copied().unwrap_or_default();
-    Ok(Digest(u128::from_be_bytes(first)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -184,19 +158,6 @@ mod tests {
         assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 0);
         let fault = unwritable(&dir.path().join("gone"));
         assert!(matches!(fault, Some(ReadinessFault::NotWritable { .. })), "{fault:?}");
-    }
-
-    #[test]
-    fn only_regular_files_have_a_digest_and_the_last_byte_counts() {
-        let dir = TempDir::new();
-        let of = |last: u8| {
-            let path = dir.path().join("file");
-            fs::write(&path, [vec![0; 40_000], vec![last]].concat()).expect("written");
-            digest(&path).expect("read")
-        };
-        assert_eq!(of(1), of(1));
-        assert_ne!(of(1), of(2));
-        assert!(digest(dir.path()).is_err() && digest(Path::new("/dev/zero")).is_err());
     }
 
     #[test]

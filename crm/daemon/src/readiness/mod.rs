@@ -2,6 +2,7 @@
 
 mod absent_parts;
 mod changed_address;
+mod file_digests;
 mod group;
 pub(crate) mod machine;
 mod mounted_disk;

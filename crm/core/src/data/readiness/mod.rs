@@ -13,7 +13,7 @@ pub use report::{
     ReadinessReport, SetupFault, WatchdogFault,
 };
 pub use resource_order::{AbsentParts, ResourceOrder};
-pub(crate) use resource_order::{compared_files, resource_orders};
+pub(crate) use resource_order::{compared_files, is_on_volume, resource_orders};
 
 /// By path.
 pub type FileDigests = crm_collections::SortedMap<String, FileState>;

@@ -115,12 +115,12 @@ pub(crate) fn resource_orders(
 /// The group's `same_files`, without those on its own volumes: there is only one copy of these.
 pub(crate) fn compared_files<'a>(cluster: &'a Cluster, group: &Group) -> Vec<&'a String> {
     let Some(files) = cluster.readiness.same_files.get(&group.id) else { return Vec::new() };
-    let resources = bases(cluster, group).chain(&group.resources);
-    let mounts: Vec<String> = resources.flat_map(mount_points).collect();
-    let is_below = |file: &str, mount: &String| {
-        file.strip_prefix(mount.as_str()).is_some_and(|rest| rest.starts_with('/'))
-    };
-    files.iter().filter(|file| !mounts.iter().any(|mount| is_below(file, mount))).collect()
+    files.iter().filter(|file| !is_on_volume(cluster, group, file)).collect()
+}
+
+pub(crate) fn is_on_volume(cluster: &Cluster, group: &Group, file: &str) -> bool {
+    let mut mounts = bases(cluster, group).chain(&group.resources).flat_map(mount_points);
+    mounts.any(|it| file.strip_prefix(&it).is_some_and(|it| it.is_empty() || it.starts_with('/')))
 }
 
 /// The resources of the groups that this one runs with or starts after, directly or not.
