@@ -140,9 +140,11 @@ fn io(resource: &Resource) -> Option<Condition> {
         let why = resource.suspended.first()?;
         let advice = match why.as_str() {
             "user" => "an operator has run `drbdadm suspend-io`".to_owned(),
-            "fencing" => "it resumes when the peer is back or the `fence-peer` handler succeeds, \
-                          which needs the cluster's quorum"
-                .to_owned(),
+            "fencing" => {
+                "it has lost its peer, and waits for the `fence-peer` handler, which needs \
+                          the cluster's quorum"
+                    .to_owned()
+            }
             _ => "`dmesg` may show why".to_owned(),
         };
         (Effect::Frozen, format!("I/O on {name} is suspended ({why}); {advice}"))

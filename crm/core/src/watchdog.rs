@@ -60,6 +60,7 @@ impl Watchdog {
         &mut self,
         view: View<'_>,
         nothing_runs: bool,
+        is_frozen_for_good: bool,
         own_report: &Report,
         active: impl Iterator<Item = (&'a GroupId, &'a Resource)>,
         out: &mut Outbox,
@@ -76,7 +77,7 @@ impl Watchdog {
             return;
         }
 
-        let needs_reset = self.is_to_be_reset(view, own_report, active);
+        let needs_reset = self.is_to_be_reset(view, is_frozen_for_good, own_report, active);
         let may = self.may_feed(view, nothing_runs, needs_reset, has, leased);
         self.report_unfed_watchdog(view, needs_reset, may, out);
         if may && self.fed.is_none_or(|at| view.env.now >= at + self.feeding(view.env)) {
@@ -160,10 +161,12 @@ impl Watchdog {
     /// R21: a stop failed here, and the watchdog must reset this node. Either the node owns the
     /// group and has no fencing device, or another node owns the group by now because this instance
     /// was counted as dead and kept running (AS2, AS4). After an early takeover the stop is likely to
-    /// hang, even if the new owner gives up, so its timeout is not awaited (R46).
+    /// hang, even if the new owner gives up, so its timeout is not awaited (R46). Nor is that of a
+    /// group that is frozen for good (R50).
     fn is_to_be_reset<'a>(
         &self,
         view: View<'_>,
+        is_frozen_for_good: bool,
         own_report: &Report,
         mut active: impl Iterator<Item = (&'a GroupId, &'a Resource)>,
     ) -> bool {
@@ -181,7 +184,7 @@ impl Watchdog {
         let may_keep_address = |(id, resource): (&GroupId, &Resource)| {
             resource.attracts_clients() && record.is_displaced(id, &view.env.id)
         };
-        failed
+        (failed || (is_frozen_for_good && !by_device))
             && self.armed
             && (record.intents.maintenance.is_none() || active.any(may_keep_address))
     }

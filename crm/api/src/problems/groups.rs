@@ -1,7 +1,9 @@
 //! Groups that are not served, and groups that have no other node to go to.
 
 use super::advice::{find_node, obstacles, ways_out};
-use super::replicated_data::{absent_copy_advice, is_safe_target, missing_copy_advice, resyncs};
+use super::replicated_data::{
+    absent_copy_advice, is_safe_target, missing_copy_advice, resyncs, stuck_owner_advice,
+};
 use super::{ClusterProblem, Gravity, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
 use crate::replication::streams_and_can_take_over;
@@ -138,6 +140,9 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
             if group.frozen.is_some() =>
         {
             let why = format!("its clients wait on {on}{}", after(": ", group.frozen.as_deref()));
+            if let Some(next) = owner.and_then(|it| stuck_owner_advice(group, &it.id)) {
+                return Some(Finding::new(ProblemKind::GroupFrozen, why).next(next));
+            }
             let is_database = group.follows.is_some()
                 || status.services.iter().any(|it| it.id.as_str() == group.id.as_str());
             Finding::new(ProblemKind::GroupFrozen, why).next(match is_database {

@@ -227,7 +227,9 @@ fn restarted(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem
     let fencing = history.past_fencing.filter(|(_, fenced)| fenced.at > restart.previous_start);
     let cause = match fencing {
         Some((Some(FenceCause::Operator), _)) => "an operator had it fenced",
-        Some((Some(FenceCause::CannotServe), _)) => "it was fenced because it had lost its network",
+        Some((Some(FenceCause::CannotServe), _)) => {
+            "it was fenced because it had lost its network, or its writes stayed suspended"
+        }
         Some((Some(FenceCause::StopFailed), _)) => "it was fenced because a stop failed",
         Some((_, Fenced { was_off: true, .. })) => "it was found without power",
         Some(_) => "it fell silent and was fenced",

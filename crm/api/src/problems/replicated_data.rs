@@ -4,7 +4,7 @@ use super::{ClusterProblem, ProblemKind, is_successor};
 use crate::formatting::lasting;
 use crate::served::runs;
 use crm_collections::SortedMap;
-use crm_core::data::data_report::{DataFinding, FindingLevel, Resync};
+use crm_core::data::data_report::{DataFinding, FindingLevel, PeerCopy, Resync};
 use crm_core::data::stale_mark::{MarkKind, mark_reason};
 use crm_core::data::status::{GroupStatus, NodeState, Status};
 use crm_core::types::id::{NodeId, ResourceId};
@@ -110,6 +110,20 @@ pub fn is_safe_target(group: &GroupStatus, node: &NodeId) -> bool {
 
     group.verdicts.iter().any(|verdict| verdict.node == *node && verdict.possible)
         && (group.data.is_empty() || is_confirmed)
+}
+
+/// The way out for a frozen group whose owner has lost a standby that has every write (R50).
+pub(super) fn stuck_owner_advice(group: &GroupStatus, owner: &NodeId) -> Option<String> {
+    let of_owner = group.data.get(owner).filter(|it| !it.writes_alone)?;
+    let possible = group.verdicts.iter().filter(|it| it.possible && it.node != *owner);
+    let standby = possible.map(|it| &it.node).find(|node| {
+        group.data.get(*node).is_some_and(|it| it.awaits_peer)
+            && of_owner.peers.get(*node) != Some(&PeerCopy::Behind)
+    })?;
+    Some(format!(
+        "{standby} has every write. If this lasts, run `crm fence {owner}` there, or reset {owner} \
+         if it has no fencing device; otherwise the cluster waits for `disk_timeout`"
+    ))
 }
 
 /// Whether the owner and this node both try to connect, and neither sees the other one.

@@ -37,6 +37,8 @@ pub struct DataReport {
     /// The copy is whole, and counts as incomplete only because it has met no peer since it was
     /// attached, as after a boot (R48).
     pub is_only_unverified: bool,
+    /// As the owner, this node has waited too long with suspended writes, and cannot stop (R50).
+    pub needs_fencing: bool,
 }
 
 /// Another node could take a frozen group over, and its disk has just completed a request. Only

@@ -39,6 +39,7 @@ pub(super) struct DataState {
     /// The hosts whose copy differs.
     differing: Vec<String>,
     writes_alone: bool,
+    needs_fencing: bool,
 }
 
 impl DataState {
@@ -143,6 +144,7 @@ impl ResourceState {
             result.attributes.get("discard_command").map(|text| truncate_line(text));
         self.data.discarded = result.attributes.get("discarded").is_some_and(|it| it == "yes");
         self.data.disk_answers = result.attributes.contains_key("disk_answers");
+        self.data.needs_fencing = result.attributes.contains_key("needs_fencing");
         self.data.awaits_peer = result.attributes.contains_key("awaits_peer");
         self.data.generation = result.attributes.get("generation").map(|text| truncate_line(text));
         let hosts = |name: &str| {
@@ -207,6 +209,7 @@ impl GroupState {
             report.findings.extend(data.unknown_host(id, nodes));
             report.incomplete |= data.incomplete;
             report.awaits_peer |= data.awaits_peer;
+            report.needs_fencing |= data.needs_fencing;
             report.discard_commands.extend(data.discard_command.clone());
             report.resyncs.extend(data.resync.map(|resync| (id.clone(), resync)));
             if !data.settings.is_empty() {

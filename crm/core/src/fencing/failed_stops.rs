@@ -1,6 +1,7 @@
-//! R21: whether it helps to fence a node on which a stop has failed.
+//! R21, R50: whether it helps to fence a node on which a stop has failed, or would hang.
 
 use crate::consensus::View;
+use crate::data::packet::Report;
 use crate::data::record::Record;
 use crate::data::replication::SyncState;
 use crate::model::{Cluster, Group};
@@ -34,4 +35,15 @@ pub(crate) fn others_could_take_over(
         .filter(|group| cluster.has_data_copies(group) && record.owner(&group.id) == Some(node));
     !others.is_empty()
         && with_copies.all(|group| others.iter().any(|other| has_good_copy(group, other)))
+}
+
+/// R50: whether `node`, which has sent `report`, owns a group that only its fencing can free.
+pub(crate) fn is_frozen_for_good(view: View<'_>, node: &NodeId, report: &Report) -> bool {
+    let (Some(record), Some(cluster)) = (view.record(), &view.env.config) else { return false };
+    let is_frozen = report.groups.iter().any(|(group, state)| {
+        state.data.as_ref().is_some_and(|data| data.needs_fencing && !data.writes_alone)
+            && record.owner(group) == Some(node)
+            && !record.intents.in_maintenance(group)
+    });
+    is_frozen && others_could_take_over(view, record, cluster, node)
 }

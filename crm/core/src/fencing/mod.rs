@@ -10,7 +10,7 @@ mod targets;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use failed_stops::others_could_take_over;
+pub(crate) use failed_stops::{is_frozen_for_good, others_could_take_over};
 pub(crate) use miswired_devices::compare_verdicts;
 pub(crate) use targets::report_wait;
 
@@ -51,7 +51,7 @@ pub(crate) enum Why {
     Lost,
     /// A stop failed there (R21).
     StopFailed,
-    /// The node's writes are suspended, and it has lost its clients (R41).
+    /// The node's writes are suspended, and it has lost its clients (R41) or stays so (R50).
     CannotServe,
     Operator(Origin),
 }

@@ -1,6 +1,6 @@
 //! Which nodes a coordinator fences, and when (H30, R21).
 
-use super::{Effect, Fences, Why, others_could_take_over};
+use super::{Effect, Fences, Why, is_frozen_for_good, others_could_take_over};
 use crate::consensus::View;
 use crate::consensus::fence_slots::Turn;
 use crate::consensus::quorum::{Weight, weigh};
@@ -92,12 +92,15 @@ impl Fences {
                 && peer.report.as_ref().is_some_and(|report| {
                     cluster.groups.iter().any(|group| is_stuck(report, &group.id))
                 });
-            if (stop_failed || cannot_give_way) && peer.alive {
+            let is_frozen =
+                peer.report.as_ref().is_some_and(|report| is_frozen_for_good(view, name, report));
+            if (stop_failed || cannot_give_way || is_frozen) && peer.alive {
                 if peer.instances.has_successor(view.env.now, view.env.timing.deadtime) {
                     let soon = view.env.now + view.env.timing.keepalive;
                     review_at = Some(review_at.map_or(soon, |other| other.min(soon)));
                 } else {
-                    wanted.push((name.clone(), Why::StopFailed));
+                    let why = if is_frozen { Why::CannotServe } else { Why::StopFailed };
+                    wanted.push((name.clone(), why));
                 }
                 continue;
             }
@@ -137,8 +140,8 @@ impl Fences {
         self.wake_planner_at(view.env, review_at, out);
     }
 
-    /// R21 on the coordinator itself: a stop failed here and a device could power this machine off,
-    /// but no node fences itself. Returns whether it has to step down, so that another voter can
+    /// R21 and R50 on the coordinator itself: a group is stuck here and a device could power this
+    /// machine off, but no node fences itself. Returns whether it has to step down, so that another voter can
     /// lead and fence it.
     pub(crate) fn must_give_way(&mut self, view: View<'_>, own_report: &Report) -> bool {
         let (Some(record), Some(cluster)) = (view.record(), view.env.config.as_ref()) else {
@@ -153,7 +156,7 @@ impl Fences {
                 && is_stuck(own_report, group)
         });
         let again = self.gave_way.is_none_or(|at| view.env.now.since(at) >= GIVES_WAY_AGAIN);
-        if !failed
+        if !(failed || is_frozen_for_good(view, &view.env.id, own_report))
             || !again
             || !cluster.has_device(&view.env.id)
             || record.intents.maintenance.is_some()

@@ -48,7 +48,7 @@ impl Node {
 
         if self.fences.must_give_way(self.base.view(), self.local.report()) {
             let timing = self.base.env.timing;
-            let why = "a stop failed here, and another node must lead to fence this one";
+            let why = "a group cannot stop here, and another node must lead to fence this one";
             return self.give_way(why, timing.deadtime * 3 + timing.election * 4);
         }
         self.fence_as_needed();

@@ -239,10 +239,12 @@ impl Node {
         self.run(|node, out| node.local.run_reboot_command(node.base.view(), out));
         if self.watchdog.is_in_use(&self.base.env) {
             self.run(|node, out| {
+                let (view, report) = (node.base.view(), node.local.report());
                 node.watchdog.update(
-                    node.base.view(),
+                    view,
                     node.local.nothing_runs(&node.base.env),
-                    node.local.report(),
+                    crate::fencing::is_frozen_for_good(view, &view.env.id, report),
+                    report,
                     node.local.executor().active_resources(),
                     out,
                 )

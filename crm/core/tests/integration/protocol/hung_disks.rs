@@ -1,4 +1,5 @@
 //! R45: when the owner of a frozen group may give up its disk, and what follows for its node.
+//! R50: when it is fenced instead.
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{ask, logged, once};
@@ -119,5 +120,42 @@ fn r45_a_node_that_needs_a_reboot_is_emptied_and_gets_nothing_until_then() {
         checking(&mut lab, &["a", "b"], 120);
         assert_eq!(holders(&lab), [other, owner, owner]);
         once(&lab);
+    }
+}
+
+#[test]
+fn r50_an_owner_that_stays_suspended_is_fenced_only_if_that_helps() {
+    type Change = fn(&mut Lab, &str, &str);
+    let changes: [(&str, Change); 5] = [
+        ("nothing", |_, _, _| {}),
+        ("the standby is stale", |lab, owner, _| set(lab, owner, "peers", "peer=behind")),
+        ("the owner may write alone", |lab, owner, _| set(lab, owner, "writes_alone", "yes")),
+        ("the standby is out of service", |lab, _, standby| {
+            ask(lab, standby, 1, Command::Standby { node: standby.into() });
+        }),
+        ("maintenance", |lab, owner, _| {
+            ask(lab, owner, 1, Command::Maintenance { on: true, lasts: None });
+        }),
+    ];
+    for (nodes, (owner, standby)) in
+        ["device a b", "none a+ b+ c"].into_iter().flat_map(|it| ORDERS.map(|order| (it, order)))
+    {
+        for (what, change) in changes {
+            let mut lab = Lab::new(&format!("{nodes} | db@{owner},{standby}:only:of=copy,server"));
+            set(&mut lab, owner, "peers", "peer=current");
+            lab.run(Span::secs(10));
+            set(&mut lab, owner, "frozen", "I/O is suspended");
+            change(&mut lab, owner, standby);
+            notice(&mut lab, owner);
+            lab.run(Span::secs(10));
+            assert_eq!(lab.holders("server"), [owner], "{nodes}: {what}");
+
+            set(&mut lab, owner, "needs_fencing", "yes");
+            lab.run(Span::secs(90));
+            let is_ended = !lab.fenced.is_empty() || logged(&lab, "RESET by its watchdog") > 0;
+            let expected = if what == "nothing" { (true, standby) } else { (false, owner) };
+            let holder = lab.holders("server").concat();
+            assert_eq!((is_ended, holder.as_str()), expected, "{nodes}: {what}: {:#?}", lab.log);
+        }
     }
 }

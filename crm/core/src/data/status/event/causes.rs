@@ -20,7 +20,7 @@ pub enum FenceCause {
     StopFailed,
     #[error("an operator asked for it")]
     Operator,
-    #[error("it reaches neither its clients nor the other copy, and cannot stop without writing")]
+    #[error("it has lost the other copy and can serve no clients, and cannot stop without writing")]
     CannotServe,
 }
 
