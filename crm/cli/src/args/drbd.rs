@@ -12,7 +12,7 @@ pub(crate) struct Drbd {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DrbdCommand {
-    /// Make a replicated filesystem on an unused disk of this node and of one other
+    /// Make a replicated filesystem on an unused disk or in a new file, on this node and one other
     Create(CreateVolume),
     /// Show roles, disk states, resyncs, and whether this node could be promoted
     Status {
@@ -72,9 +72,12 @@ pub(crate) enum DrbdCommand {
 pub(crate) struct CreateVolume {
     /// Name of the new DRBD resource, such as r0
     pub(crate) resource: String,
-    /// The disk of both nodes; or NODE=DEVICE, once for each of the two
+    /// The disk or file of both nodes; or NODE=DEVICE, once for each of the two
     #[arg(long, required = true, value_name = "DEVICE")]
     pub(crate) disk: Vec<String>,
+    /// The size of a volume in a file, such as 20G; a larger one grows the files
+    #[arg(long, value_name = "SIZE", value_parser = whole_mebibytes)]
+    pub(crate) size: Option<u64>,
     /// Where the group will mount it
     #[arg(long, value_name = "DIR")]
     pub(crate) mount: Option<String>,
@@ -118,6 +121,39 @@ impl FilesystemKind {
             FilesystemKind::Ext4 => "ext4",
             FilesystemKind::Xfs => "xfs",
             FilesystemKind::None => "none",
+        }
+    }
+}
+
+/// The bytes of a size such as `20G` or `1.5TiB`. `GB` counts by thousands, as for `truncate`.
+fn whole_mebibytes(text: &str) -> Result<u64, &'static str> {
+    const EXPECTED: &str = "expected a size with its unit, such as 500M, 20G or 1T";
+    const MIB: f64 = (1 << 20) as f64;
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).ok_or(EXPECTED)?);
+    let unit = unit.to_ascii_uppercase();
+    let power = unit.chars().next().and_then(|it| "MGT".find(it)).ok_or(EXPECTED)?;
+    let base: f64 = match &unit[1..] {
+        "" | "IB" => 1024.0,
+        "B" => 1000.0,
+        _ => return Err(EXPECTED),
+    };
+    let number = number.trim().parse().ok().filter(|it: &f64| *it > 0.0 && *it < 1e6);
+    Ok(((number.ok_or(EXPECTED)? * base.powi(power as i32 + 2) / MIB).ceil() * MIB) as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::whole_mebibytes;
+
+    #[test]
+    fn a_size_needs_its_unit_and_is_rounded_up() {
+        for (text, mebibytes) in
+            [("20G", 20 << 10), ("500m", 500), ("1.5 TiB", 3 << 19), ("1GB", 954)]
+        {
+            assert_eq!(whole_mebibytes(text), Ok(mebibytes << 20), "{text}");
+        }
+        for text in ["20", "G", "0G", "-1G", "20Gi", "20K", "1e3G", "2,5G", "1ß"] {
+            assert!(whole_mebibytes(text).is_err(), "{text}");
         }
     }
 }

@@ -56,7 +56,12 @@ pub(crate) fn format(progress: &Progress) -> Result<(), String> {
     let size = format!("{}k", bytes / 1024);
     match kind {
         Kind::None => Ok(()),
-        Kind::Ext4 => run("mkfs.ext4", &["-qF", "-b", "4096", "-U", uuid, disk, &size]),
+        Kind::Ext4 => {
+            // On a file, the kernel would log an error for each table that it clears later.
+            let at_once = progress.disk().file().map(|_| "-Elazy_itable_init=0");
+            let usual = ["-qF", "-b", "4096", "-U", uuid];
+            run("mkfs.ext4", &[&usual[..], at_once.as_slice(), &[disk, &size]].concat())
+        }
         Kind::Xfs => {
             let (uuid, size) = (format!("uuid={uuid}"), format!("size={size}"));
             run("mkfs.xfs", &["-qf", "-s", "size=4096", "-m", &uuid, "-d", &size, disk])

@@ -1,11 +1,12 @@
-//! Finds out whether this node can hold a new volume. It writes nothing.
+//! Finds out whether this node can hold a new volume. It writes to no disk.
 
+use super::file::{self, FileContents};
 use super::progress::{PlannedDisk, Progress, Stage, resource_file};
 use crate::machine::disks::Disk;
 use crate::machine::networks::{OwnAddress, default_interface, own_addresses};
 use crate::machine::{entries, host_name, text_of, tool_output};
 use crate::setup_checks::drbd_host::{configuration, own_volumes};
-use crm_agents::agents::drbd::{main_file, this_machine};
+use crm_agents::agents::drbd::{VolumeFile, main_file, this_machine};
 use crm_agents::confinement::selinux::HandlerFault;
 use crm_drbd::conf::{Configuration, Era};
 use crm_linux::distribution::Piece;
@@ -21,7 +22,11 @@ const HANDLER: &str = "/usr/lib/crm/crm-fence-peer";
 pub(crate) struct Wish {
     pub(crate) name: String,
     pub(crate) node: String,
+    /// As DRBD's configuration names it.
     pub(crate) disk: String,
+    /// The bytes of a volume in a file.
+    #[serde(default)]
+    pub(crate) size: Option<u64>,
     pub(crate) mount: Option<String>,
     /// The devices that `cluster.yaml` names.
     pub(crate) reserved: Vec<String>,
@@ -45,6 +50,8 @@ pub(crate) struct Inspection {
     pub(crate) contents: Contents,
     /// The resource file of this name, which the operator may have edited.
     pub(crate) resource_file: Option<String>,
+    /// The bytes that its file still lacks, after a step that writes it.
+    pub(crate) unwritten: u64,
     pub(crate) refusals: Vec<String>,
     pub(crate) warnings: Vec<String>,
 }
@@ -64,6 +71,8 @@ pub(crate) enum Contents {
     FormerCopy,
     /// The volume itself: this node's DRBD configuration says so.
     Volume,
+    /// Nothing, because the volume's file is gone. The node then counts as reinstalled.
+    LostFile,
 }
 
 pub(super) fn inspect(state: &Path, wish: &Wish) -> Result<Inspection, String> {
@@ -93,8 +102,19 @@ pub(super) fn inspect(state: &Path, wish: &Wish) -> Result<Inspection, String> {
 
 impl Inspection {
     fn check_disk(&mut self, wish: &Wish, drbd: &Configuration) -> Result<(), String> {
-        let (path, disk) = (&wish.disk, Disk::find(&wish.disk)?);
+        let (path, in_file) = (&wish.disk, VolumeFile::behind(&wish.disk));
+        if let Some(file) = &in_file
+            && self.check_file(wish, file)? != FileContents::Whole
+        {
+            return Ok(());
+        }
+
+        let disk = Disk::find(path).map_err(|error| match path.starts_with("/dev/") {
+            true => error,
+            false => format!("{error}; for a volume in a file, give --size"),
+        })?;
         let planned = self.progress.as_ref().map(|it| it.disk().path.clone());
+        let planned = in_file.map(|file| file.disk()).or(planned);
         let stable = planned.filter(|it| disk.is_called(it)).or_else(|| disk.stable_path());
         if stable.is_none() {
             self.warnings.push(format!("{path} has no stable name; it may change at a boot"));
@@ -135,8 +155,21 @@ impl Inspection {
         Ok(())
     }
 
+    fn check_file(&mut self, wish: &Wish, file: &VolumeFile) -> Result<FileContents, String> {
+        self.disk.path.clone_from(&wish.disk);
+        self.disk.bytes = wish.size.unwrap_or_default();
+        let found = file::inspect(file, wish, self.progress.as_ref())?;
+        self.contents = Contents::Blank;
+        if found == FileContents::Lost {
+            (self.contents, self.progress) = (Contents::LostFile, None);
+        }
+        Ok(found)
+    }
+
     fn check_mount_point(&mut self, mount: &str) -> Result<(), String> {
-        if self.progress.as_ref().is_some_and(|it| it.stage >= Stage::Copying) {
+        if self.contents == Contents::LostFile
+            || self.progress.as_ref().is_some_and(|it| it.stage >= Stage::Copying)
+        {
             return Ok(());
         }
         let path = std::fs::canonicalize(mount).unwrap_or(mount.into());
@@ -177,7 +210,7 @@ impl Inspection {
         if !text_of(&main).lines().any(is_include) {
             return Err(format!("{} lacks the line `include \"drbd.d/*.res\";`", main.display()));
         }
-        if self.progress.is_none() {
+        if self.progress.is_none() && self.contents != Contents::LostFile {
             if let Some(other) = drbd.resources.iter().find(|it| it.name == name) {
                 return Err(format!("{} defines {name} already; choose another name", other.place));
             }

@@ -3,6 +3,8 @@
 //! The filesystem is made on the first node's disk before DRBD knows that disk, and DRBD then
 //! copies every block. So no write ever waits for a peer, and both copies end up equal.
 
+mod file;
+mod file_location;
 pub(crate) mod filesystem;
 pub(crate) mod handler_timeout;
 mod inspect;

@@ -1,6 +1,7 @@
 //! The plan of a new volume, and how far a node has got with it. Each node stores both.
 
 use super::filesystem::Filesystem;
+use crm_agents::agents::drbd::VolumeFile;
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,17 @@ pub(crate) struct PlannedDisk {
     pub(crate) path: String,
     pub(crate) bytes: u64,
     pub(crate) serial: String,
+}
+
+impl PlannedDisk {
+    pub(crate) fn file(&self) -> Option<VolumeFile> {
+        VolumeFile::behind(&self.path)
+    }
+
+    /// The disk or the file, as the operator has named it.
+    pub(crate) fn name(&self) -> String {
+        self.file().map_or_else(|| self.path.clone(), |file| file.path().display().to_string())
+    }
 }
 
 /// The last step that is complete. The second node has nothing to format or fill.

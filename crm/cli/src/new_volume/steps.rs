@@ -1,8 +1,9 @@
 //! The steps that both nodes take. Each one is short, and can be repeated after an interruption.
 
-use super::handler_timeout;
 use super::inspect::{Inspection, Wish, check_before_writing, check_unused, inspect};
 use super::progress::{Plan, Progress, Stage, resource_file, write};
+use super::{file, handler_timeout};
+use crm_agents::agents::drbd::VolumeFile;
 use crm_linux::deadline::{Deadline, Pause};
 use serde::{Deserialize, Serialize};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -22,6 +23,8 @@ pub(crate) enum Step {
         peer: SocketAddr,
     },
     Begin(Box<Progress>),
+    /// Writes the next part of the volume's file, for a device of this many bytes.
+    WriteFile(String, u64),
     /// Tells the node that has the volume about the other node's new disk.
     Replan(Box<Plan>),
     /// Writes the resource file and the metadata of the volume with this name.
@@ -34,6 +37,10 @@ impl Step {
     pub(crate) fn run(&self, state: &Path) -> Result<Option<Inspection>, String> {
         match self {
             Step::Inspect(wish) => return inspect(state, wish).map(Some),
+            Step::WriteFile(name, bytes) => {
+                let unwritten = file::write_part(&Progress::begun(state, name)?, *bytes)?;
+                return Ok(Some(Inspection { unwritten, ..Inspection::default() }));
+            }
             Step::TestPort { own, peer } => test_port(*own, *peer),
             Step::Begin(progress) => begin(state, Progress::clone(progress)),
             Step::Replan(plan) => replan(state, Plan::clone(plan)),
@@ -71,12 +78,15 @@ fn test_port(own: SocketAddr, peer: SocketAddr) -> Result<(), String> {
 }
 
 fn begin(state: &Path, mut new: Progress) -> Result<(), String> {
-    match Progress::load(state, &new.plan.name)? {
+    match Progress::load(state, &new.plan.name)?.filter(|old| !file::is_lost(old)) {
         Some(old) if old.plan == new.plan => Ok(()),
         Some(old) => Err(format!("another run has begun to create {}", old.plan.name)),
         None => {
             // Only a node that returns with its former copy begins at a later stage.
-            check_unused(&new.disk().path, Some(&new).filter(|it| it.stage > Stage::Planned))?;
+            let (path, returns) = (&new.disk().path, new.stage > Stage::Planned);
+            if VolumeFile::behind(path).is_none_or(|file| file.check().is_ok()) {
+                check_unused(path, returns.then_some(&new))?;
+            }
             new.reach(state, Stage::Planned)
         }
     }

@@ -4,7 +4,7 @@ use super::Slip;
 use crate::machine::disks::Disk;
 use crate::machine::networks::{OwnAddress, listed, own_addresses};
 use crate::machine::{host_name, text_of, tool_output};
-use crm_agents::agents::drbd::{Files, main_file, missing_host, this_machine};
+use crm_agents::agents::drbd::{Files, VolumeFile, main_file, missing_host, module, this_machine};
 use crm_agents::confinement::selinux::HandlerFault;
 use crm_config::Mismatch;
 use crm_core::model::{AgentClass, Cluster, Resource};
@@ -118,7 +118,7 @@ fn lacks_module() -> bool {
 /// R46: why this node's DRBD cannot be the fence of the groups with `early_takeover`.
 pub fn unfit_for_early_takeover(cluster: &Cluster, me: &NodeId) -> Vec<Mismatch> {
     let all = configuration().unwrap_or_default();
-    let is_nine = this_machine().loaded.or(all.era) == Some(Era::Nine);
+    let is_nine = module().map_or(all.era == Some(Era::Nine), |it| !it.runs_8_4());
     let groups = cluster.groups.iter().filter(|it| it.early_takeover && it.may_run_on(me));
 
     let found = groups.filter_map(|group| {
@@ -153,6 +153,10 @@ fn of_host(all: &Configuration, host: &Host) -> Vec<Slip> {
     let disks = host.volumes.values().filter_map(|volume| volume.disk.as_ref());
     for path in disks.filter(|path| *path != "none") {
         if !Path::new(path).exists() {
+            // The agent attaches the file of a volume, and reports its faults.
+            if VolumeFile::behind(path).is_some() {
+                continue;
+            }
             slips.push((format!("there is no {path} here"), "`lsblk` lists the disks".to_owned()));
         } else if let Some(mounted) = Disk::find(path).ok().and_then(|disk| disk.mounted()) {
             let help = "only DRBD may use it; see docs/how-to/put-drbd-under-existing-data.md";

@@ -113,7 +113,8 @@ def volume_command(volume: Facts) -> list[str]:
     disk = volume["disk"]
     disks = [f"{node}={path}" for node, path in disk.items()] if isinstance(disk, Mapping) else [disk]
     options = [f"--disk={it}" for it in disks]
-    options += [f"--{key}={volume[key]}" for key in ("mount", "init", "type", "link", "port") if key in volume]
+    keys = ("size", "mount", "init", "type", "link", "port")
+    options += [f"--{key}={volume[key]}" for key in keys if key in volume]
     return ["crm", "drbd", "create", volume["name"], *options, "--safe", "--exit-code"]
 
 

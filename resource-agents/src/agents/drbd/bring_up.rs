@@ -121,11 +121,17 @@ pub(super) fn managed_resources(state_dir: &Path) -> SortedSet<String> {
     texts.filter(|text| serde_json::from_str::<Incomplete>(text).is_err()).collect()
 }
 
+/// Whether the resource is down, or a volume that should have a disk has none.
+pub(super) fn lacks_disk(found: Option<&Resource>) -> bool {
+    found.is_none_or(|resource| {
+        let mut volumes = resource.volumes.values();
+        resource.volumes.is_empty()
+            || volumes.any(|it| it.disk == Disk::Diskless && !it.is_diskless_by_design())
+    })
+}
+
 fn is_incomplete(found: Option<&Resource>, needs_connection: bool) -> bool {
     let Some(resource) = found else { return true };
-    let mut volumes = resource.volumes.values();
-    let lacks_disk = resource.volumes.is_empty()
-        || volumes.any(|it| it.disk == Disk::Diskless && !it.is_diskless_by_design());
     resource.role == Role::Secondary
-        && (lacks_disk || (needs_connection && resource.stands_alone()))
+        && (lacks_disk(found) || (needs_connection && resource.stands_alone()))
 }

@@ -3,12 +3,24 @@
 use std::path::{Path, PathBuf};
 
 use crm_drbd::conf::{self, Configuration, Context, Era, Source};
+use crm_drbd::proc_drbd::ProcDrbd;
 
 use crate::shared::child;
 
 /// Returns the configuration of a resource, or `None` if we cannot be sure to read it correctly.
 pub(super) fn resource(name: &str) -> Option<conf::Resource> {
     resource_in(Path::new(DIRECTORY), loaded(), name)
+}
+
+/// This machine's backing disks of a resource. A fault elsewhere in the files does not hide them.
+pub(super) fn own_disks(name: &str) -> Vec<String> {
+    let whole = parse(&main_file()).unwrap_or_default();
+    whole.resources.iter().filter(|it| it.name == name).flat_map(disks_of).collect()
+}
+
+pub(super) fn disks_of(resource: &conf::Resource) -> Vec<String> {
+    let volumes = resource.host(&host_name()).into_iter().flat_map(|it| it.volumes.values());
+    volumes.filter_map(|volume| volume.disk.clone()).collect()
 }
 
 /// Whether the resource's file lets a Primary acknowledge writes that its peer lacks. `None` if the
@@ -26,9 +38,12 @@ fn resource_in(directory: &Path, loaded: Option<Era>, name: &str) -> Option<conf
 
 /// `None` if there is anything in the files that we do not understand.
 pub(super) fn read_file(file: &Path) -> Option<Configuration> {
+    parse(file).filter(|whole| whole.faults.is_empty())
+}
+
+fn parse(file: &Path) -> Option<Configuration> {
     let bytes = crm_text::read_bounded(file).ok()?;
-    let whole = conf::read(&file.display().to_string(), &bytes, &mut Files).ok()?;
-    whole.faults.is_empty().then_some(whole)
+    conf::read(&file.display().to_string(), &bytes, &mut Files).ok()
 }
 
 /// The file with which drbdadm begins.
@@ -68,10 +83,15 @@ pub(super) fn host_name() -> String {
     nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-/// The DRBD version in this machine's kernel.
+/// The DRBD version whose files and tools this machine's kernel takes.
 fn loaded() -> Option<Era> {
-    let state = crm_drbd::proc_drbd::read(&std::fs::read_to_string("/proc/drbd").ok()?).ok()?;
-    Some(if state.version.starts_with("9.") { Era::Nine } else { Era::Eight })
+    Some(if module()?.version.starts_with("9.") { Era::Nine } else { Era::Eight })
+}
+
+/// What the loaded module says about itself.
+#[must_use]
+pub fn module() -> Option<ProcDrbd> {
+    crm_drbd::proc_drbd::read(&std::fs::read_to_string("/proc/drbd").ok()?).ok()
 }
 
 /// Resolves `include` patterns relative to the including file, as drbdadm does.

@@ -19,6 +19,9 @@ use crate::shared::direct_read;
 
 /// A takeover may wait for this status check. A slower read counts in the next one.
 const READ_WAIT: Duration = Duration::from_millis(50);
+/// A takeover is over by then. An owner that is still there may be stuck, and is fenced only if
+/// this disk works.
+const READS_ALONE_AFTER: Duration = Duration::from_secs(10);
 const COMPLETED: &str = "completed";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,10 +33,13 @@ pub(super) enum DiskAnswer {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct DiskProbe {
     /// When the read that has not ended yet began.
     open_since: Option<Duration>,
     last_read_completed: bool,
+    /// Since when the resource has had no connection.
+    alone_since: Option<Duration>,
 }
 
 impl DiskProbe {
@@ -54,7 +60,9 @@ impl DiskProbe {
         let now = since_boot();
         let has_owner = resource.role == Role::Primary
             || resource.peers.values().any(|peer| peer.role == Role::Primary);
-        if has_owner || self.open_since.is_some() {
+        self.alone_since = (!resource.is_connected()).then(|| self.alone_since.unwrap_or(now));
+        let is_alone = self.alone_since.is_some_and(|at| now >= at + READS_ALONE_AFTER);
+        if has_owner || is_alone || self.open_since.is_some() {
             self.read(call, config, now);
         } else {
             self.last_read_completed = false;

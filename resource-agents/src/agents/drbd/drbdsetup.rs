@@ -27,7 +27,7 @@ impl Direct {
 
     pub(super) fn of(state: &Path, programs: &[&Path]) -> Option<Direct> {
         let loaded = proc_drbd::read(&fs::read_to_string(state).ok()?).ok()?;
-        if !loaded.version.starts_with("8.4.") {
+        if !loaded.runs_8_4() {
             return None;
         }
         let program = programs.iter().find(|program| child::is_executable(program))?;

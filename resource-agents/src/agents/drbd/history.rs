@@ -19,6 +19,7 @@ use super::lost_address::Listening;
 use super::resync_end::ResyncEnd;
 use super::safe_settings::InForce;
 use super::stalls::{HANGS_AFTER, Stalls};
+use super::stuck_suspension::Suspension;
 use crate::contract::Call;
 use crate::shared::state_files;
 
@@ -53,6 +54,7 @@ pub(super) struct History {
     used_volumes: SortedSet<u32>,
     pub(super) settings: InForce,
     pub(super) detach: HungDisks,
+    pub(super) suspension: Suspension,
     pub(super) disk_probe: DiskProbe,
     pub(super) listening: Listening,
     pub(super) resync_end: ResyncEnd,

@@ -21,7 +21,7 @@ pub(super) const DISK_TIMEOUT: &str = "disk_timeout";
 /// seconds earlier on the successor.
 const AFTER_AN_ORDER: Duration = Duration::from_secs(15);
 /// A frozen group is checked every two seconds. A longer gap may be a pause of the whole machine.
-const GAP_MAX: Duration = Duration::from_secs(5);
+pub(super) const GAP_MAX: Duration = Duration::from_secs(5);
 /// The marker belongs to the machine and not to a resource. A reboot removes it.
 const MARKER: &str = "drbd-detached";
 
@@ -66,7 +66,7 @@ impl HungDisks {
 }
 
 /// How long the disk may hang. `None` while a detach is not allowed, or would not help.
-fn limit(call: &Call) -> Option<Duration> {
+pub(super) fn limit(call: &Call) -> Option<Duration> {
     let timeout = Some(call.parameters.duration(DISK_TIMEOUT)).filter(|it| !it.is_zero())?;
     Some(match call.context.successor? {
         Successor::Ready => timeout,

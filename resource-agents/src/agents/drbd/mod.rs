@@ -13,8 +13,10 @@ mod device_holders;
 mod disk_probe;
 mod drbdsetup;
 mod early_takeover;
+mod file_faults;
 mod history;
 mod hung_disk;
+mod loop_device;
 mod lost_address;
 mod lvm;
 mod peers;
@@ -26,7 +28,9 @@ mod stalls;
 mod start;
 mod status;
 mod stop;
+mod stuck_suspension;
 mod tools;
+mod volume_file;
 
 use crate::metadata::{CAN_STOP, Kind, MetaData, Observe, Parameter};
 use std::time::Duration;
@@ -35,8 +39,9 @@ use crm_drbd::{DrbdState, RecordWord};
 
 pub use config_check::judgement;
 pub(crate) use config_files::writes_alone;
-pub use config_files::{Files, main_file, missing_host, this_machine};
+pub use config_files::{Files, main_file, missing_host, module, this_machine};
 pub use shutdown::disconnect_secondaries;
+pub use volume_file::{FileFault, VolumeFile};
 
 use crate::contract::deadline::Deadline;
 use crate::contract::{Action, Agent, Call, Failure, Outcome, Parameters};
@@ -75,7 +80,8 @@ impl Agent for Drbd {
                     hung_disk::DISK_TIMEOUT,
                     Kind::Duration,
                     "Detach the Primary's disk by force if it completes nothing for this long, \
-                     while the disk of a node that can take over works. `0s`: never",
+                     while the disk of a node that can take over works. A Primary that stays \
+                     suspended without its peer is fenced after the same time. `0s`: never",
                 )
                 .default("180s"),
             ],

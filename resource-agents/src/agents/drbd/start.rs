@@ -9,7 +9,8 @@ use crm_drbd::{Resource, conf};
 use super::history::History;
 use super::tools::{ToolError, Tools};
 use super::{
-    await_peer, config_findings, dead_peer, early_takeover, peers, recorded_freshness, rollback,
+    await_peer, config_findings, dead_peer, early_takeover, file_faults, peers, recorded_freshness,
+    rollback,
 };
 use crate::contract::deadline::Pause;
 use crate::contract::{Call, DataHistory, EarlyTakeover, Failure, Outcome};
@@ -146,6 +147,9 @@ fn bring_up(
     why: &mut Option<String>,
 ) -> Result<Resource, Failure> {
     call.channel.progress(format!("{name} is not up; bringing it up"));
+    if let Some(reason) = file_faults::attach_files(call, tools, name) {
+        return Err(Failure::generic(format!("cannot bring up {name}: {reason}")).outside());
+    }
     tools
         .drbdadm("up", name)
         .map_err(|refused| refused.into_failure(&format!("cannot bring up {name}")))?;

@@ -16,8 +16,8 @@ use super::safe_settings::SafeSettings;
 use super::stalls::HANGS_AFTER;
 use super::tools::Tools;
 use super::{
-    await_peer, bring_up, config_findings, dead_peer, early_takeover, hung_disk, peers,
-    recorded_freshness, rollback,
+    await_peer, bring_up, config_findings, dead_peer, early_takeover, file_faults, hung_disk,
+    peers, recorded_freshness, rollback,
 };
 use crate::contract::{Call, DataHistory, Failure, Outcome, Watch};
 
@@ -73,12 +73,17 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
         channel.attribute("eligible", Eligibility::No(reason.clone()));
         return Err(Failure::not_running(reason));
     }
+    let unusable_file = match bring_up::lacks_disk(found.as_ref()) {
+        true => file_faults::attach_files(call, tools, name),
+        false => None,
+    };
     let incomplete = bring_up::advance(call, tools, name, &mut found).inspect_err(|failure| {
         channel.attribute("eligible", Eligibility::No(failure.reason.clone()));
     })?;
     history.observe_copy(found.as_ref());
     let next_attempt = incomplete.as_ref().map(bring_up::Incomplete::next_attempt_in);
     let refusal = incomplete.and_then(|it| it.refusal).map(|it| format!("{it}; it is tried again"));
+    let refusal = unusable_file.clone().or(refusal);
 
     let Some(resource) = found else {
         let reason = refusal.unwrap_or_else(|| {
@@ -99,10 +104,14 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
         channel.attribute("disk_answers", "yes");
     }
     let doubt_ends = history.resync_end.check(call, tools, &resource, config.as_ref(), began);
-    channel.attribute("eligible", eligibility(call, &resource, history, disk));
+    let files = file_faults::check_attached(call, tools, &resource, config.as_ref());
+    let answer = unusable_file.or(files.damage).map(Eligibility::No);
+    let answer = answer.unwrap_or_else(|| eligibility(call, &resource, history, disk));
+    channel.attribute("eligible", answer);
     report_state(call, &resource);
 
     history.detach.detach_if_due(call, tools, &resource);
+    history.suspension.report_if_stuck(call, &resource);
     let awaits_address =
         history.listening.reconnect_if_due(call, tools, &resource, config.as_ref());
     let mut copies = peers::copies(&resource, config.as_ref());
@@ -145,6 +154,7 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
         let effect = if resource.role == Role::Primary { Effect::Risk } else { Effect::Unfit };
         all.push(effect.because(silent_disk(name)));
     }
+    all.extend(files.risks);
     all.extend(refusal.map(|text| Effect::Risk.because(text)));
     all.extend(new_volumes.iter().map(|number| {
         Effect::Risk.because(format!(

@@ -362,7 +362,12 @@ mod tests {
 
     #[test]
     fn other_drbd_versions_use_drbdadm() {
-        for state in ["version: 9.2.5 (api:2/proto:86-122)\n", "version: 8.3.11 (api:88)\n", ""] {
+        for state in [
+            "version: 9.2.5 (api:2/proto:86-122)\n",
+            "version: 8.4.11 (api:1/proto:86-125) (compat 8.4) core: 9.3.5\n",
+            "version: 8.3.11 (api:88)\n",
+            "",
+        ] {
             assert!(Fixture::new(state).tools().direct.is_none(), "{state:?}");
         }
     }

@@ -40,6 +40,7 @@ argument_specs:
         options:
           name: {description: The name of the DRBD resource., type: str, required: true}
           disk: {description: One path or a path for each of the two nodes., type: raw, required: true}
+          size: {description: The size of a volume in a file., type: str}
           mount: {description: Where the group mounts it., type: str}
           init: {description: A shell command that puts the first data there., type: str}
           type: {description: The filesystem., type: str, choices: [ext4, xfs, none]}

@@ -1,7 +1,7 @@
 //! A volume that at least one of the two nodes has already, and what the other one needs to get it.
 
 use crate::args::CreateVolume;
-use crate::new_volume::progress::{Plan, PlannedDisk, Progress, Stage, resource_file};
+use crate::new_volume::progress::{Plan, Progress, Stage, resource_file};
 use crate::new_volume::{Contents, Inspection, Wish};
 use crate::output::Failure;
 use crm_api::replication::bytes;
@@ -51,7 +51,10 @@ impl Existing {
         let Plan { name, disks: [first, second], .. } = plan;
         let reason = format!(
             "{name} exists already, with {} on {} and {} on {}",
-            first.path, first.node, second.path, second.node
+            first.name(),
+            first.node,
+            second.name(),
+            second.node
         );
         Err(Failure::refused(reason, "choose another name; `crm drbd status` shows it"))
     }
@@ -84,9 +87,13 @@ impl Existing {
 
         let (plan, disk) = (self.plan(), &other.disk);
         let former = &plan.disks[usize::from(self.progress.is_source)];
-        let needed = former.bytes.min(self.progress.disk().bytes);
+        // Files grow together, and the plan has only their first size.
+        let needed = match plan.disks.iter().all(|it| it.file().is_some()) {
+            true => holder.disk.bytes,
+            false => former.bytes.min(self.progress.disk().bytes),
+        };
         if disk.bytes < needed {
-            let PlannedDisk { node, path, .. } = disk;
+            let (node, path) = (&disk.node, disk.name());
             return Err(format!("{path} on {node} is too small; it needs {}", bytes(needed)));
         }
 

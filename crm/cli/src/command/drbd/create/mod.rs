@@ -1,4 +1,5 @@
-//! `crm drbd create`: checks two nodes, asks, and makes a replicated filesystem on their disks.
+//! `crm drbd create`: checks two nodes, asks, and makes a replicated filesystem on their disks,
+//! or in a file on each.
 
 mod existing;
 mod init_check;
@@ -50,6 +51,16 @@ pub(super) fn run(
         }
         if volume.is_complete(&found, user.is_some()) {
             note_skipped_init(args);
+            let is_smaller = |size: &u64| {
+                found.iter().any(|it| it.disk.file().is_some() && it.disk.bytes < *size)
+            };
+            if let Some(size) = args.size.filter(is_smaller) {
+                report_findings(&found, args)?;
+                return grow(&mut nodes, volume.plan(), size, args, output);
+            }
+            if found.iter().any(|it| it.disk.file().is_some() && it.contents != Contents::Volume) {
+                report_findings(&found, args)?;
+            }
             print_resources("exists already", volume.plan(), args, output)?;
             return Ok(Exit::Done);
         }
@@ -57,6 +68,13 @@ pub(super) fn run(
         return restore(&mut nodes, &volume, &found.map_err(refused)?, args, output);
     }
 
+    if let Some(lost) = found.iter().find(|it| it.contents == Contents::LostFile) {
+        let (file, node, name) = (lost.disk.name(), &lost.disk.node, &args.resource);
+        return Err(Failure::refused(
+            format!("{file} is missing on {node}, and the other node has no copy of {name} either"),
+            format!("bring the file back; {}", plan::how_to_give_up(&place.state, name)),
+        ));
+    }
     if found[0].progress.as_ref().is_none_or(|it| it.stage < Stage::Filled) {
         found[0].refusals.extend(init_check::apparmor_denial(args));
     }
@@ -80,8 +98,38 @@ pub(super) fn run(
         test_port(&mut nodes, &cluster, &found, &plan).map_err(refused)?;
     }
     show(&plan, &cluster, &found, output)?;
-    let question = if stages.contains(&None) { "overwrite these disks?" } else { "continue?" };
-    carry_out(&plan, question, args, output, || nodes.create(&plan, args))
+    let question = match plan.disks.iter().all(|disk| disk.file().is_some()) {
+        _ if !stages.contains(&None) => "continue?",
+        true => "create these files?",
+        false => "overwrite these disks?",
+    };
+    carry_out(question, args, output, |output| {
+        nodes.create(&plan, args).map_err(interrupted)?;
+        print_resources("is ready", &plan, args, output)
+    })
+}
+
+/// Grows only the files. The volume and its filesystem then grow as they do on a disk.
+fn grow(
+    nodes: &mut Nodes<'_>,
+    plan: &Plan,
+    size: u64,
+    args: &CreateVolume,
+    output: &mut Output,
+) -> Result<Exit, Failure> {
+    let Plan { name, minor, filesystem, .. } = plan;
+    output.line(format!("{name} exists already; its files grow to {}", bytes(size)))?;
+    carry_out("continue?", args, output, |output| {
+        nodes.write_files(plan, [size; 2]).map_err(interrupted)?;
+        output.line("the files have grown; on the node that runs the group, go on with:")?;
+        output.line(format!("  drbdadm resize {name}"))?;
+        match (filesystem.kind, &args.mount) {
+            (FilesystemKind::Ext4, _) => output.line(format!("  resize2fs /dev/drbd{minor}"))?,
+            (FilesystemKind::Xfs, Some(at)) => output.line(format!("  xfs_growfs {at}"))?,
+            _ => {}
+        }
+        Ok(())
+    })
 }
 
 /// Gives a volume that one node has to the other one, which was reinstalled or interrupted.
@@ -97,22 +145,26 @@ fn restore(
     note_skipped_init(args);
 
     let (name, holder) = (&args.resource, &found[volume.holder].disk.node);
-    let PlannedDisk { node, path, bytes: size, .. } = newcomer.disk();
+    let (PlannedDisk { node, bytes: size, .. }, path) = (newcomer.disk(), newcomer.disk().name());
     output.line(format!("{name}: {holder} has the volume, and keeps its data"))?;
     output.line(format!("  {node}: {path}, {}, gets its copy from there", bytes(*size)))?;
     let question = match newcomer.stage {
-        Stage::Planned => format!("overwrite {path} on {node}?"),
+        Stage::Planned if newcomer.disk().file().is_none() => {
+            format!("overwrite {path} on {node}?")
+        }
         _ => "continue?".to_owned(),
     };
-    carry_out(&newcomer.plan, &question, args, output, || nodes.restore(volume.holder, &newcomer))
+    carry_out(&question, args, output, |output| {
+        nodes.restore(volume.holder, &newcomer).map_err(interrupted)?;
+        print_resources("is ready", &newcomer.plan, args, output)
+    })
 }
 
 fn carry_out(
-    plan: &Plan,
     question: &str,
     args: &CreateVolume,
     output: &mut Output,
-    work: impl FnOnce() -> Result<(), String>,
+    work: impl FnOnce(&mut Output) -> Result<(), Failure>,
 ) -> Result<Exit, Failure> {
     let changed = if args.exit_code { Exit::Changed } else { Exit::Done };
     if args.dry_run {
@@ -123,10 +175,13 @@ fn carry_out(
         return Err(refused("not confirmed".to_owned()));
     }
 
-    let resume = "correct that, and repeat the command: it continues where it ended";
-    work().map_err(|reason| Failure::new(Exit::Failed, reason, resume))?;
-    print_resources("is ready", plan, args, output)?;
+    work(output)?;
     Ok(changed)
+}
+
+fn interrupted(reason: String) -> Failure {
+    let resume = "correct that, and repeat the command: it continues where it ended";
+    Failure::new(Exit::Failed, reason, resume)
 }
 
 /// Prints the nodes' warnings, and fails if one of them refuses.
@@ -200,9 +255,10 @@ fn show(
     output.line(format!(
         "{name}: /dev/drbd{minor}, {size} of {kind}, link {link}, TCP port {port}"
     ))?;
-    for PlannedDisk { node, path, bytes: size, serial } in disks {
+    for disk @ PlannedDisk { node, bytes: size, serial, .. } in disks {
         let serial = if serial.is_empty() { "unknown" } else { serial };
-        output.line(format!("  {node}: {path}, {}, serial {serial}", bytes(*size)))?;
+        let identity = disk.file().map_or(format!("serial {serial}"), |_| "a file".to_owned());
+        output.line(format!("  {node}: {}, {}, {identity}", disk.name(), bytes(*size)))?;
     }
     output.line(format!("{GLOBAL_FILE} gets `cmd-timeout-long 0;`, unless that option is set"))?;
 

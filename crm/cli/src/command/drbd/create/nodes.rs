@@ -58,6 +58,7 @@ impl<'a> Nodes<'a> {
         // node.
         begin[0].run(state)?;
         self.run(begin)?;
+        self.write_files(plan, plan.disks.each_ref().map(|it| it.bytes))?;
 
         let mut progress = Progress::begun(state, name)?;
         if progress.stage < Stage::Formatted && args.mount.is_some() {
@@ -81,7 +82,7 @@ impl<'a> Nodes<'a> {
         if progress.stage < Stage::Copying {
             begin_copy(name)?;
         }
-        self.copy(name, "[6/6]", &plan.disks[1].node)
+        self.copy(name, "[6/6]", 1)
     }
 
     /// Gives the volume to the node that lacks it. Nothing is formatted, and no copy is declared
@@ -92,11 +93,26 @@ impl<'a> Nodes<'a> {
         say("[1/3] writing DRBD's resource file and metadata");
         self.on_one(holder, &Step::Replan(Box::new(plan.clone())))?;
         self.on_one(1 - holder, &Step::Begin(Box::new(newcomer.clone())))?;
+        let mut sizes = [0; 2];
+        sizes[1 - holder] = newcomer.disk().bytes;
+        self.write_files(plan, sizes)?;
         self.on_one(1 - holder, &Step::CreateMetadata(name.clone()))?;
 
         say("[2/3] connecting");
         self.on_both(|| Step::BringUp(name.clone()))?;
-        self.copy(name, "[3/3]", &newcomer.disk().node)
+        self.copy(name, "[3/3]", 1 - holder)
+    }
+
+    /// Writes each node's file until it holds a device of that size. A node with a disk does nothing.
+    pub(super) fn write_files(&mut self, plan: &Plan, sizes: [u64; 2]) -> Result<(), String> {
+        while plan.disks.iter().any(|disk| disk.file().is_some()) {
+            let found = self.run(sizes.map(|bytes| Step::WriteFile(plan.name.clone(), bytes)))?;
+            match found[0].unwritten.max(found[1].unwritten) {
+                0 => break,
+                left => say(format!("      filling the files with zeros, {} left", bytes(left))),
+            }
+        }
+        Ok(())
     }
 
     fn on_one(&mut self, index: usize, step: &Step) -> Result<(), String> {
@@ -104,10 +120,12 @@ impl<'a> Nodes<'a> {
         result.map(drop).map_err(|error| format!("{}: {error}", self.names[index]))
     }
 
-    fn copy(&mut self, name: &str, number: &str, target: &str) -> Result<(), String> {
+    /// `target` is the index of the node that gets the data.
+    fn copy(&mut self, name: &str, number: &str, target: usize) -> Result<(), String> {
         self.on_both(|| Step::Reach(name.to_owned(), Stage::Copying))?;
-        say(format!("{number} copying to {target}; that continues if you press Ctrl-C"));
-        wait_for_copy(name)?;
+        let node = &self.names[target];
+        say(format!("{number} copying to {node}; that continues if you press Ctrl-C"));
+        wait_for_copy(name, target == 0)?;
         self.on_both(|| Step::Reach(name.to_owned(), Stage::Complete))
     }
 }
@@ -132,12 +150,17 @@ fn begin_copy(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn wait_for_copy(name: &str) -> Result<(), String> {
+/// Only the target counts. A source whose file was deleted gives it up as soon as the copy is done.
+fn wait_for_copy(name: &str, is_target: bool) -> Result<(), String> {
     let mut shown = Instant::now();
     let mut stall = StallWatch { left: None, since: shown };
     loop {
         let resource = connected(name)?;
-        if disks(&resource).all(|disk| *disk == Disk::UpToDate) {
+        let is_done = match is_target {
+            true => resource.volumes.values().all(|it| it.disk == Disk::UpToDate),
+            false => resource.peer_copies().all(|it| it.disk == Disk::UpToDate),
+        };
+        if is_done {
             return Ok(());
         }
         if shown.elapsed() >= PROGRESS_INTERVAL {

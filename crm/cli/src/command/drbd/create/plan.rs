@@ -6,12 +6,17 @@ use crate::new_volume::filesystem::Filesystem;
 use crate::new_volume::progress::{Plan, progress_file, resource_file};
 use crate::new_volume::{Inspection, Wish};
 use crate::output::Failure;
+use crm_agents::agents::drbd::VolumeFile;
 use crm_agents::metadata::ClaimKind;
+use crm_api::replication::bytes;
 use crm_core::model::{Cluster, Resource};
 use crm_core::types::id::NodeId;
 use crm_drbd::conf::{self, Era, Pair, Side};
 use std::net::IpAddr;
 use std::path::Path;
+
+/// DRBD takes 127 bytes, and those include the directory of the link.
+const FILE_PATH_MAX: usize = 100;
 
 /// The requests for the two nodes. The local node comes first.
 pub(super) fn wishes(
@@ -46,7 +51,8 @@ pub(super) fn wishes(
             Some(named) => disks.push(named),
             None if disk.starts_with('/') => disks.extend(nodes().map(|node| (node, &**disk))),
             None => {
-                let reason = format!("--disk: expected /dev/DISK or NODE=/dev/DISK, found {disk}");
+                let reason =
+                    format!("--disk: expected an absolute path or NODE=PATH, found {disk}");
                 return Err(Failure::usage(reason, "`crm status` lists the nodes"));
             }
         }
@@ -59,12 +65,30 @@ pub(super) fn wishes(
             Failure::usage("a volume needs one disk on this node, and one on one other node", hint)
         })?;
 
+    let is_file = |path: &str| args.size.is_some() && !path.starts_with("/dev/");
+    let mut files = pair.iter().map(|(_, path)| *path).filter(|path| is_file(path)).peekable();
+    if args.size.is_some() && files.peek().is_none() {
+        let hint = "name a file outside /dev, or leave --size out";
+        return Err(Failure::usage("--size is only for a volume in a file", hint));
+    }
+    let is_usable = |path: &str| {
+        let mut parts = path.split('/').skip(1);
+        is_plain(path, "/")
+            && path.len() <= FILE_PATH_MAX
+            && parts.all(|part| !matches!(part, "" | "." | ".."))
+    };
+    if let Some(path) = files.find(|path| !is_usable(path)) {
+        let reason = format!("--disk: expected a short and plain path of a file, found {path:?}");
+        return Err(Failure::usage(reason, "such as /srv/r0.img"));
+    }
+
     let values = resources(cluster).flat_map(|it| it.params.values().chain(&it.args));
     let reserved = Vec::from_iter(values.filter(|it| it.starts_with("/dev/")).cloned());
     Ok(pair.map(|(node, disk)| Wish {
         name: name.clone(),
         node: node.to_owned(),
-        disk: disk.to_owned(),
+        disk: if is_file(disk) { VolumeFile::at(disk).disk() } else { disk.to_owned() },
+        size: args.size,
         mount: mount.clone(),
         reserved: reserved.clone(),
         former: None,
@@ -91,18 +115,23 @@ pub(super) fn resumed(
 
     let Plan { name, disks: [first, second], .. } = plan;
     let (node, kind) = (&first.node, plan.filesystem.kind.name());
+    let size = bytes(first.bytes.min(second.bytes));
     Err(Failure::refused(
         format!(
-            "an earlier run began {name} on {node}, with {kind} on {} and {}",
-            first.path, second.path
+            "an earlier run began {name} on {node}, with {size} of {kind} on {} and {}",
+            first.name(),
+            second.name()
         ),
-        format!(
-            "repeat that command on {node}; to give the volume up, run `drbdadm down {name}` and \
-             delete {} and {} on both nodes",
-            resource_file(name).display(),
-            progress_file(state, name).display()
-        ),
+        format!("repeat that command on {node}; {}", how_to_give_up(state, name)),
     ))
+}
+
+pub(super) fn how_to_give_up(state: &Path, name: &str) -> String {
+    format!(
+        "to give the volume up, run `drbdadm down {name}` and delete {} and {} on both nodes",
+        resource_file(name).display(),
+        progress_file(state, name).display()
+    )
 }
 
 pub(super) fn new(
