@@ -27,19 +27,18 @@ close_laboratory() {
     cd / && rm -rf -- "$work"
 }
 
-# open_laboratory PACKAGE
-open_laboratory() {
+# The working directory and the switch. Whatever has written to the file `said` is shown after a failure.
+open_network() {
     work=$(mktemp -d)
     cgroup=$(mktemp -d "$(findmnt -nt cgroup2 -o TARGET | head -n 1)/crm-ansible-XXXXXX")
     trap close_laboratory EXIT
     cd "$work" || exit
     mkdir memory
-    "$source_tree/tests/ansible/publish" "$1" . >said 2>&1
+    : >said
 
     ip link set lo up
     ip link add switch up address 02:00:00:00:00:fe type bridge
     ip address add 192.0.2.1/24 dev switch
-    busybox httpd -p 192.0.2.1:80 -h repository
 
     # Like ssh, it exits with 255 for a machine that is off.
     cat >enter <<END
@@ -48,6 +47,13 @@ pid=\$(cat "$work/\${@: -2:1}.pid") || exit 255
 exec nsenter -t "\$pid" -m -u -i -n -p -C env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin sh -c "\${@: -1}"
 END
     chmod +x enter
+}
+
+# open_laboratory PACKAGE
+open_laboratory() {
+    open_network
+    "$source_tree/tests/ansible/publish" "$1" . >said 2>&1
+    busybox httpd -p 192.0.2.1:80 -h repository
     echo "ssh_executable = $work/enter" >>ansible.cfg
 }
 

@@ -217,6 +217,8 @@ replicas() {
     export CRM_MYSQLD CRM_RELEASED
     use_optimised_program
     part debian-12 nodes --ignored --nocapture replica_faults:: a_planned_move_loses_nothing mysql_sessions::
+    need systemd /lib/systemd/systemd dbus dbus-daemon rsync rsync jq jq
+    part whole-server tests/debian/whole-server-mysql "$CRM_PROGRAM" "$CRM_MYSQLD"
     need mmdebstrap mmdebstrap
     part debian-13 days_in_debian_13 ordinary_days
     CRM_REDIS=valkey part valkey days_in_debian_13 ordinary_days_on_redis
@@ -309,6 +311,7 @@ machines-long() {
     tests/machines/prepare peers
     tests/machines/prepare fresh
     tests/machines/prepare selinux
+    tests/machines/prepare wiki
     note "the tests that need DRBD 9 are left to the level drbd-9"
     prepare_machines
     machine_tests --ignored --skip ansible:: --skip drbd9:: --skip storage:: --skip stalls:: --skip clean_reboots::

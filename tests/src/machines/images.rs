@@ -39,6 +39,10 @@ pub struct Images {
     pub light_services: PathBuf,
     /// The same with udev, LVM, LUKS, iSCSI, SBD, NFS and Docker instead.
     pub storage: PathBuf,
+    /// The same with a running MediaWiki instead.
+    pub wiki: PathBuf,
+    /// The same with only its packages.
+    pub spare: PathBuf,
 }
 
 /// Directory of prepared images, the package under test, and the laboratory's lock.
@@ -73,6 +77,8 @@ impl Images {
             fresh: current.join("fresh.img"),
             selinux: current.join("selinux.img"),
             storage: current.join("storage.img"),
+            wiki: current.join("wiki.img"),
+            spare: current.join("spare.img"),
             light_servers: directory.join("light-servers.img"),
             light_services: directory.join("light-services.img"),
         })
@@ -88,6 +94,8 @@ impl Images {
             System::Fresh => &self.fresh,
             System::Selinux => &self.selinux,
             System::Storage => &self.storage,
+            System::Wiki => &self.wiki,
+            System::Spare => &self.spare,
             System::Light => &self.light,
             System::Servers => &self.light_servers,
             System::LightServices => &self.light_services,

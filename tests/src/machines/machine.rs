@@ -48,6 +48,10 @@ pub enum System {
     Selinux,
     /// As [`System::Debian`], with udev and storage software: `tests/machines/prepare storage`.
     Storage,
+    /// As [`System::Debian`], and serving MediaWiki: `tests/machines/prepare wiki`.
+    Wiki,
+    /// With the packages of [`System::Wiki`], but without its settings and data.
+    Spare,
 }
 
 impl System {

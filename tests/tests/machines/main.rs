@@ -39,6 +39,7 @@ mod resync_gaps;
 mod sbd;
 mod stalls;
 mod storage;
+mod stuck_owner;
 mod takeover;
 mod watchdog;
 mod web;

@@ -1,6 +1,7 @@
 //! Two light nodes that run the record server on DRBD, and a client that writes to it all the time.
 //!
 //! The backing device is a device-mapper volume on `/dev/vdb`, so that it can fail, grow and appear late.
+//! A pair may also have its volume in a file.
 
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,11 @@ pub(crate) const BACKING: &str = "/dev/mapper/data";
 pub(crate) const RECORDS: &str = "/srv/web/records";
 /// The device-mapper table of the backing device: the first 12 MiB of the disk.
 pub(crate) const GOOD_DISK: &str = "0 24576 linear /dev/vdb 0";
+
+pub(crate) const VOLUME_FILE: &str = "/srv/r0.img";
+/// Also gives a node a new file, if it has lost its own.
+pub(crate) const CREATE_IN_FILE: &str =
+    "crm drbd create r0 --disk /srv/r0.img --size 20M --mount /srv/web --yes";
 
 /// The console is a file on the host, so these logs survive a power cut.
 const EARLY_BOOT: &str = "modprobe -a drbd dm_mod && mount -t debugfs none /sys/kernel/debug && dmesg -n 7 && \
@@ -76,14 +82,33 @@ impl RecordedPair {
         pair
     }
 
+    /// The same in a file, which `crm drbd create` makes.
+    pub(crate) fn serving_from_file() -> Self {
+        let mut pair = Self::booted(ResourceFile::Ours);
+        pair.on_both("rm /etc/drbd.d/r0.res");
+        let cluster = pair.found_cluster();
+        pair.nodes[0].ok(CREATE_IN_FILE).unwrap();
+        pair.add_group(&cluster);
+        pair
+    }
+
     /// Founds the cluster, adds the group `web`, and waits for its first write.
     pub(crate) fn start_cluster(&mut self) {
+        let cluster = self.found_cluster();
+        self.add_group(&cluster);
+    }
+
+    /// Returns the configuration.
+    fn found_cluster(&mut self) -> String {
         let cluster = FENCED
             .replace("200ms, warntime: 1s, deadtime: 10s", "500ms, warntime: 3s, deadtime: 5s");
         // Shorter than the safe default, to save time. At worst, a tie switches both nodes off.
         let cluster = format!("{cluster}fencing_delay: 4s\n");
         minimal_nodes::found(&mut self.nodes, &cluster);
+        cluster
+    }
 
+    fn add_group(&mut self, cluster: &str) {
         let server = records::SERVER;
         let with_group = format!(
             "{cluster}groups:

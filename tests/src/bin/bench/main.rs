@@ -9,9 +9,9 @@
 //! simulation, waiting-clients; when named also proxy, proxy-idle, proxy-moves,
 //! pair, pauses, postgresql,
 //! postgresql-busy, postgresql-release, postgresql-large, silent-node, databases, redis (its second
-//! half), mariadb-copy, mariadb-release, mariadb-rejoin, drbd, drbd-alone and early-takeover (in
-//! virtual machines) and hour. Nothing it starts outlives it: every namespace ends with the process
-//! that keeps it, and that one ends with this one.
+//! half), mariadb-copy, mariadb-release, mariadb-rejoin, drbd, drbd-alone, drbd-file and
+//! early-takeover (in virtual machines) and hour. Nothing it starts outlives it: every namespace ends
+//! with the process that keeps it, and that one ends with this one.
 
 mod databases;
 mod defaults;
@@ -42,7 +42,7 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 30] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 31] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -71,11 +71,12 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 30] = [
     ("mariadb-rejoin", databases::mariadb_sync::measure_rejoin),
     ("drbd", drbd::measure),
     ("drbd-alone", drbd::measure_alone),
+    ("drbd-file", drbd::file::measure),
     ("early-takeover", drbd::early_takeover::measure),
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 19] = [
+const ONLY_WHEN_NAMED: [&str; 20] = [
     "pauses",
     "proxy",
     "proxy-idle",
@@ -93,6 +94,7 @@ const ONLY_WHEN_NAMED: [&str; 19] = [
     "mariadb-rejoin",
     "drbd",
     "drbd-alone",
+    "drbd-file",
     "early-takeover",
     "hour",
 ];

@@ -6,6 +6,8 @@ mod missing_pieces;
 mod reader;
 mod selinux;
 mod site_shutdown;
+mod volume_file;
+mod whole_server;
 
 use std::time::Duration;
 
@@ -20,17 +22,22 @@ fn nodes_of(
     image: fn(&str) -> Specification,
     sizes: [u64; 2],
 ) -> [Machine; 2] {
-    let package = Package::built(lab).unwrap();
-    let mut nodes = [("alpha", sizes[0]), ("beta", sizes[1])].map(|(name, size)| {
-        let disk = lab.blank_disk(&format!("{name}-data"), size << 20).unwrap();
-        let parts = image(name).with_disk(&disk).with_shared_disk(package.disk());
-        lab.machine(&parts).unwrap()
+    let nodes = [("alpha", sizes[0]), ("beta", sizes[1])].map(|(name, size)| {
+        image(name).with_disk(&lab.blank_disk(&format!("{name}-data"), size << 20).unwrap())
     });
+    installed_nodes(lab, nodes)
+}
+
+/// Two running machines with the package installed.
+fn installed_nodes(lab: &mut Laboratory, nodes: [Specification; 2]) -> [Machine; 2] {
+    let package = Package::built(lab).unwrap();
+    let device = if nodes[0].disks.is_empty() { "/dev/vdb" } else { "/dev/vdc" };
+    let mut nodes = nodes.map(|it| lab.machine(&it.with_shared_disk(package.disk())).unwrap());
     // An emulator ends with the thread that has started it.
     nodes.iter_mut().for_each(|node| node.power_on().unwrap());
     on_both(&mut nodes, |node| {
         node.wait_running()?;
-        package.install(node, "/dev/vdc")
+        package.install(node, device)
     })
     .unwrap();
     nodes

@@ -1,15 +1,16 @@
-//! Follows docs/getting-started.md: writes its files, runs its commands in order, and compares
+//! Follows a page of the manual: writes its files, runs its commands in order, and compares
 //! their output with the page. The laboratory stands in for the editor, `apt`, `scp` and the
 //! hypervisor's fence agent.
 
 use crm_tests::machines::package::Package;
 use crm_tests::machines::{Laboratory, Machine, Specification, on_both};
 
-use super::{LONG, nodes_of};
+use super::{LONG, installed_nodes};
 
-const PAGE: &str = include_str!("../../../../docs/getting-started.md");
+pub(super) const GETTING_STARTED: &str = include_str!("../../../../docs/getting-started.md");
 const FILE: &str = "/etc/crm/cluster.yaml";
-const LABORATORY: [(&str, &str); 8] = [
+const LABORATORY: [(&str, &str); 9] = [
+    ("--size 1G", "--size 256M"),
     ("fence_pve, ip: 192.0.2.2, username: crm@pve, password_file: /etc/crm/pve", "fence_lab"),
     ("plug: 101", "plug: alpha"),
     ("plug: 102", "plug: beta"),
@@ -24,18 +25,28 @@ pub(super) struct Reader {
     pub(super) nodes: [Machine; 2],
     /// The client, which is also the router and the witness.
     pub(super) third: Machine,
+    page: String,
     package: Package,
 }
 
 impl Reader {
-    /// Boots two nodes from `image`, and a third machine.
+    /// Boots two nodes from `image`, and a third machine, for Getting started.
     pub(super) fn new(
         lab: &mut Laboratory,
         image: fn(&str) -> Specification,
         third: Specification,
     ) -> Reader {
+        Reader::of(GETTING_STARTED, lab, ["alpha", "beta"].map(image), third)
+    }
+
+    pub(super) fn of(
+        page: &str,
+        lab: &mut Laboratory,
+        nodes: [Specification; 2],
+        third: Specification,
+    ) -> Reader {
         let package = Package::built(lab).unwrap();
-        let mut nodes = nodes_of(lab, image, [256; 2]);
+        let mut nodes = installed_nodes(lab, nodes);
         let mut third = lab.machine(&third.with_shared_disk(package.disk())).unwrap();
         third.power_on().unwrap();
         on_both(&mut nodes, |node| {
@@ -43,12 +54,12 @@ impl Reader {
             node.ok("chmod +x /usr/sbin/fence_lab && ip address flush eth1").map(drop)
         })
         .unwrap();
-        Reader { nodes, third, package }
+        Reader { nodes, third, page: page.to_owned(), package }
     }
 
     /// Follows the page from one heading up to another. Returns the number of commands.
     pub(super) fn follow(&mut self, from: &str, to: &str) -> usize {
-        let (_, rest) = PAGE.split_once(&format!("# {from}\n")).expect(from);
+        let (_, rest) = self.page.split_once(&format!("# {from}\n")).expect(from);
         let (part, _) = rest.split_once(&format!("# {to}\n")).expect(to);
         let part =
             LABORATORY.iter().fold(part.to_owned(), |part, (old, new)| part.replace(old, new));
@@ -63,7 +74,9 @@ impl Reader {
                     for step in lines.chunk_by(|_, next| !next.contains("# ")) {
                         let (prompt, command) = step[0].split_once("# ").unwrap();
                         self.enter(prompt, command, &step[1..]);
-                        commands += 1;
+                        // A guard is no command of its own.
+                        let parts = command.split(" && ");
+                        commands += parts.filter(|it| !it.ends_with("mountpoint -q /data")).count();
                     }
                 }
                 _ => {}
@@ -89,9 +102,10 @@ impl Reader {
         let (old, new) = (without('+'), without('-'));
 
         let alpha = &mut self.nodes[0];
-        let text = alpha.ok(&format!("cat {FILE}")).unwrap();
+        let file = if old.contains("* * * root") { "/etc/cron.d/nightly" } else { FILE };
+        let text = alpha.ok(&format!("cat {file}")).unwrap();
         assert!(text.contains(&old), "the page changes\n{old}\nbut the file is\n{text}");
-        alpha.write_file(FILE, &text.replace(&old, &new)).unwrap();
+        alpha.write_file(file, &text.replace(&old, &new)).unwrap();
     }
 
     fn machine(&mut self, name: &str) -> &mut Machine {
@@ -125,6 +139,12 @@ impl Reader {
                 self.third.wait_running().unwrap();
                 return self.package.install(&mut self.third, "/dev/vdb").unwrap();
             }
+            // The nodes' images have the packages.
+            _ if command.starts_with("apt install ") => return,
+            "crm migrate site beta" => drop(alpha.until("crm status --check", LONG).unwrap()),
+            "crm keygen --witness" => {
+                alpha.until("crm status | grep 'beta *online'", LONG).unwrap();
+            }
             "crm online beta" => {
                 assert!(beta.is_on());
                 // This only forgets the shell of its last boot.
@@ -142,14 +162,18 @@ impl Reader {
         let machine = self.machine(prompt);
         machine.write_file("/tmp/command", command).unwrap();
         let typed = match command.starts_with("crm ") {
-            true => "echo y | NO_COLOR=1 script -qec 'sh /tmp/command' /dev/null",
-            false => "sh /tmp/command",
+            true => "echo y | NO_COLOR=1 script -qec 'bash /tmp/command' /dev/null",
+            false => "bash /tmp/command",
         };
-        let done = machine.run_within(typed, LONG).unwrap();
-        println!("{prompt}# {command}\n{}", done.text);
+        let began = std::time::Instant::now();
+        let done = machine.run_within(typed, 3 * LONG).unwrap();
+        println!("{prompt}# {command}   ({:.0?})\n{}", began.elapsed(), done.text);
 
         let mut lines = done.text.lines().map(str::trim_end);
-        assert_eq!(done.code, 0);
+        const RSYNC_MISSED_FILES: i32 = 24;
+        assert!(
+            done.code == 0 || (done.code == RSYNC_MISSED_FILES && command.starts_with("rsync"))
+        );
         for shown in shown.iter().filter(|it| **it != "...") {
             assert!(lines.any(|line| line.ends_with(shown)), "the page shows: {shown}");
         }

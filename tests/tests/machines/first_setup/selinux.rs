@@ -3,7 +3,7 @@
 
 use crm_tests::machines::{Laboratory, Machine, Specification, on_both};
 
-use super::reader::Reader;
+use super::reader::{GETTING_STARTED, Reader};
 use super::{LONG, expect};
 
 const MANUAL: &str = include_str!("../../../../docs/how-to/install.md");
@@ -27,7 +27,10 @@ const UNPROVED: &str = "without crm's policy module";
 #[ignore = "long: ten minutes; tests/run machines-long"]
 fn the_page_works_with_the_policy_module_and_a_blocked_handler_is_reported() {
     let mut lab = Laboratory::new().unwrap();
-    let mut reader = Reader::new(&mut lab, Specification::selinux, Specification::light("client"));
+    let nodes = ["alpha", "beta"].map(|name| {
+        Specification::selinux(name).with_disk(&lab.blank_disk(name, 256 << 20).unwrap())
+    });
+    let mut reader = Reader::of(GETTING_STARTED, &mut lab, nodes, Specification::light("client"));
     on_both(&mut reader.nodes, |node| {
         node.ok("getenforce | grep -x Enforcing")?;
         node.write_file("/root/stand_in.cil", CONFINED_KERNEL)?;

@@ -4,6 +4,7 @@
 //! `CRM_FAULTS` is the least number of faults for each resource file, and `CRM_SEED` chooses them.
 //! `CRM_FIRST_ROUND` skips the rounds before the one that you want to repeat.
 
+mod files;
 mod inject;
 mod judge;
 mod ordinary_days;
@@ -21,25 +22,32 @@ use crate::resource_files::ResourceFile;
 #[test]
 #[ignore = "long: fifteen minutes; tests/run machines-long"]
 fn i8_no_record_is_lost_with_our_resource_file() {
-    run(ResourceFile::Ours);
+    run(ResourceFile::Ours, false);
+}
+
+#[test]
+#[ignore = "long: fifteen minutes; tests/run machines-long"]
+fn i8_no_record_is_lost_with_a_volume_in_a_file() {
+    run(ResourceFile::Ours, true);
 }
 
 #[test]
 #[ignore = "long: fifteen minutes; tests/run machines-long"]
 fn i8_no_record_is_lost_with_drbds_defaults() {
-    run(ResourceFile::Defaults);
+    run(ResourceFile::Defaults, false);
 }
 
 #[test]
 #[ignore = "long: fifteen minutes; tests/run machines-long"]
 fn i8_no_record_is_lost_with_pacemakers_handlers() {
-    run(ResourceFile::Pacemaker);
+    run(ResourceFile::Pacemaker, false);
 }
 
 /// The test of one resource file.
 struct Trial {
     pair: RecordedPair,
     file: ResourceFile,
+    is_in_file: bool,
     started: Instant,
     round: Round,
     faults: u64,
@@ -52,6 +60,7 @@ struct Trial {
 struct Round {
     links_cut: [bool; 2],
     failed_disk: Option<usize>,
+    spoilt_file_is_removed: bool,
     reverted: Option<usize>,
     reverted_copy_is_invalidated: bool,
     replication_broken: bool,
@@ -63,15 +72,21 @@ struct Round {
     last_damage: Option<Instant>,
 }
 
-fn run(file: ResourceFile) {
+fn run(file: ResourceFile, is_in_file: bool) {
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let seed: u64 = setting("CRM_SEED", 1);
     let mut rng = Rng::with_seed(seed.wrapping_mul(3).wrapping_add(file as u64));
-    let rounds = (0..).map(|number| (number, plan::round(number, &mut rng)));
+    let round = if is_in_file { plan::round_on_files } else { plan::round };
+    let rounds = (0..).map(|number| (number, round(number, &mut rng)));
 
     let mut trial = Trial {
-        pair: RecordedPair::serving(file),
+        pair: if is_in_file {
+            RecordedPair::serving_from_file()
+        } else {
+            RecordedPair::serving(file)
+        },
         file,
+        is_in_file,
         started: Instant::now(),
         round: Round::default(),
         faults: 0,

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use crm_tests::random::{Draw, Rng};
 
-use self::Fault::*;
+use self::Fault::{
+    CutAllLinks, CutReplication, Disconnect, FailDisk, Maintenance, Migrate, PowerCut, Reboot,
+    RevertIdle, ShutDown, Standby,
+};
 use self::Side::{Idle, Owner};
 
 /// The owner is the node that acknowledged the latest record.
@@ -21,7 +24,7 @@ pub(super) enum Fault {
     /// The client still reaches both nodes.
     CutAllLinks,
     Disconnect(Side),
-    /// Every request to the backing device fails.
+    /// Every request to the backing device fails. A file is deleted, replaced or shortened.
     FailDisk(Side),
     PowerCut(Side),
     ShutDown(Side),
@@ -33,7 +36,22 @@ pub(super) enum Fault {
     Standby(Side),
     /// Switches maintenance on, or off if it is on.
     Maintenance,
+    /// It lasts for some seconds, and must not harm a volume in a file.
+    Strain(Side, Strain),
 }
+
+/// What a machine may do to the filesystem and the memory on which a volume in a file depends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Strain {
+    FullSystemDisk,
+    Trim,
+    NoFreeMemory,
+    /// As a hypervisor's guest agent does for a snapshot.
+    FreezeFilesystems,
+}
+
+const STRAINS: [Strain; 4] =
+    [Strain::FullSystemDisk, Strain::Trim, Strain::NoFreeMemory, Strain::FreezeFilesystems];
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
@@ -76,6 +94,17 @@ pub(super) fn round(number: u64, rng: &mut Rng) -> Vec<Step> {
         steps.extend([Inject(any_fault(rng)), Pause(rng.milliseconds(0, longest))]);
     }
     steps
+}
+
+/// The same for a volume in a file. Each round begins with a strain on each side of the healthy pair,
+/// and has one more among its other faults.
+pub(super) fn round_on_files(number: u64, rng: &mut Rng) -> Vec<Step> {
+    let mut steps = round(number, rng);
+    let among_others = Fault::Strain(*rng.pick(&[Owner, Idle]), *rng.pick(&STRAINS));
+    steps.insert(steps.len() - 2 * rng.usize(1..=7), Step::Inject(among_others));
+
+    let strain = STRAINS[number as usize % STRAINS.len()];
+    [[Owner, Idle].map(|side| Step::Inject(Fault::Strain(side, strain))).to_vec(), steps].concat()
 }
 
 fn any_fault(rng: &mut Rng) -> Fault {

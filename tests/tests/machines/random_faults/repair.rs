@@ -34,7 +34,7 @@ impl Trial {
         for link in 0..2 {
             self.pair.lab.link(link).heal();
         }
-        if let Some(node) = self.round.failed_disk {
+        if let Some(node) = self.round.failed_disk.filter(|_| !self.is_in_file) {
             self.command(node, &change_backing(GOOD_DISK));
         }
 
@@ -117,7 +117,9 @@ impl Trial {
                 self.command(node, RECONNECT);
             }
         }
-        if let Some(node) = self.round.failed_disk {
+        if self.is_in_file {
+            self.repair_files();
+        } else if let Some(node) = self.round.failed_disk {
             self.command(node, REATTACH);
         }
     }

@@ -4,6 +4,7 @@
 mod by_hand;
 mod crm;
 pub(crate) mod early_takeover;
+pub(crate) mod file;
 mod heartbeat;
 mod nodes;
 mod pacemaker;
