@@ -51,7 +51,8 @@ pub(super) fn inspect(
         }
         Err(fault @ FileFault::Unreadable(_)) => return Err(file.describe(&fault)),
         Err(fault) if own.is_some() => {
-            return Err(format!("{}; move it away, to get a new copy", file.describe(&fault)));
+            let what = file.describe(&fault);
+            return Err(format!("{what}; move it away after `chattr -a`, to get a new copy"));
         }
         Err(_) => return Err(format!("{path} exists already; choose another name")),
     };
@@ -81,7 +82,7 @@ fn is_unfinished(progress: &Progress, file: &VolumeFile, fault: &FileFault) -> b
         && match fault {
             FileFault::Missing | FileFault::Shortened => true,
             FileFault::Replaced => length(file) == 0 && file.path().is_file(),
-            FileFault::Unreadable(_) => false,
+            FileFault::Unprotected | FileFault::Unreadable(_) => false,
         }
 }
 

@@ -16,7 +16,6 @@ mod early_takeover;
 mod file_faults;
 mod history;
 mod hung_disk;
-mod loop_device;
 mod lost_address;
 mod lvm;
 mod peers;

@@ -55,10 +55,13 @@ fn i8_a_file_is_made_grown_lost_and_made_again() {
     assert_keeps_its_blocks(beta);
 
     // A backup of the file has valid metadata.
-    beta.ok(&format!("cp -a {FILE} /srv/own/backup && mv /srv/own/backup {FILE} && sync")).unwrap();
+    let restore = format!("cp /srv/own/backup {FILE}");
+    beta.ok(&format!("cp --reflink=never {FILE} /srv/own/backup")).unwrap();
+    expect(beta, &restore, 1, "not permitted");
+    beta.ok(&format!("chattr -a {FILE} && {restore} && rm /srv/own/backup && sync")).unwrap();
     beta.power_cut().unwrap();
     beta.power_on().and_then(|()| beta.wait_running()).unwrap();
-    alpha.until("crm status | grep 'is not the file that was made'", LONG).unwrap();
+    alpha.until("crm status | grep 'lost the attribute'", LONG).unwrap();
     expect(alpha, &create(FILE, "80M"), REFUSED, "move it away");
     beta.ok(&format!("rm {FILE}")).unwrap();
     expect(alpha, &create(FILE, "40M"), REFUSED, "too small");
@@ -66,11 +69,11 @@ fn i8_a_file_is_made_grown_lost_and_made_again() {
     alpha.until("crm status --check", LONG).unwrap();
 
     // The owner loses its file, and the group leaves it.
-    alpha.ok(&format!("rm {FILE}")).unwrap();
+    alpha.ok(&format!("chattr -a {FILE} && rm {FILE}")).unwrap();
     beta.until("cd /data && md5sum -c sum", LONG).unwrap();
 
     // The last copy is kept although it has no name, and can be copied from.
-    beta.ok(&format!("rm {FILE}")).unwrap();
+    beta.ok(&format!("chattr -a {FILE} && rm {FILE}")).unwrap();
     beta.until("crm status | grep 'a reboot of this node would lose'", LONG).unwrap();
     println!("{}", beta.run("crm status").unwrap().text);
     expect(alpha, &create(FILE, "80M"), 0, "r0 is ready");
@@ -78,7 +81,7 @@ fn i8_a_file_is_made_grown_lost_and_made_again() {
 
     // Without any copy, no empty volume takes its place.
     alpha.ok("crm stop db --yes && drbdadm down r0").unwrap();
-    alpha.ok(&format!("mv {FILE} {FILE}.away")).unwrap();
+    alpha.ok(&format!("chattr -a {FILE} && mv {FILE} {FILE}.away")).unwrap();
     expect(alpha, &create(FILE, "80M"), REFUSED, "has no copy of r0 either");
 }
 

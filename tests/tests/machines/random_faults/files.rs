@@ -65,7 +65,7 @@ impl Trial {
         self.count("spoilt files");
 
         let machine = &mut self.pair.nodes[node];
-        machine.ok(&format!("f={VOLUME_FILE}; {spoil} && sync")).unwrap();
+        machine.ok(&format!("f={VOLUME_FILE}; chattr -a $f && {spoil} && sync")).unwrap();
         machine.until("drbdadm dstate r0 | grep ^Diskless", LONG).unwrap();
     }
 

@@ -9,6 +9,8 @@ use std::process::Command;
 use crate::contract::deadline::Deadline;
 use crate::shared::child;
 
+/// The same on every node, whatever its disk has, so that each can take the other's writes.
+pub(super) const SECTOR: u64 = 4096;
 const OUTPUT_BYTES_MAX: u64 = 4096;
 
 /// It holds the device's name, such as `loop3`.
@@ -27,7 +29,9 @@ impl LoopDevice {
         if !Path::new("/dev/loop-control").exists() {
             run("modprobe", &["loop"], deadline)?;
         }
-        let options = ["--find", "--show", "--nooverlap", "--direct-io=on"].map(OsStr::new);
+        let sector = format!("--sector-size={SECTOR}");
+        let options =
+            ["--find", "--show", "--nooverlap", "--direct-io=on", &sector].map(OsStr::new);
         let said = run("losetup", &[&options[..], &[file.as_os_str()]].concat(), deadline)?;
         let device = said.lines().find_map(|line| LoopDevice::named(Path::new(line)));
         let device = device.ok_or_else(|| io::Error::other("losetup has named no device"))?;
@@ -57,9 +61,9 @@ impl LoopDevice {
         Path::new("/dev").join(&self.0)
     }
 
-    /// Whether it has this file, or had it before that was deleted.
-    pub(super) fn has_file(&self, real_path: &Path) -> bool {
-        Path::new(self.attribute("loop/backing_file").trim_end_matches(" (deleted)")) == real_path
+    /// The present name of its file, or the last one if that was deleted.
+    pub(super) fn file(&self) -> PathBuf {
+        self.attribute("loop/backing_file").trim_end_matches(" (deleted)").into()
     }
 
     /// Whether DRBD has it as a disk.

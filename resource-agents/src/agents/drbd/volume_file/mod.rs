@@ -7,6 +7,9 @@
 //! a backup, has valid metadata and old data, and DRBD could not tell. The file is one byte longer
 //! than its device. So it stays too short after a truncation, even if DRBD then writes its last block.
 
+mod loop_device;
+mod protection;
+
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -15,12 +18,13 @@ use std::time::UNIX_EPOCH;
 
 use rustix::fs::{XattrFlags, fsetxattr, lgetxattr};
 
-use super::loop_device::LoopDevice;
+use self::loop_device::{LoopDevice, SECTOR};
 use crate::contract::deadline::Deadline;
 
 const LINKS: &str = "/dev/crm-loop";
 const LABEL: &str = "trusted.crm";
-const SECTOR: u64 = 512;
+/// The unit in which `stat` counts blocks.
+const STAT_BLOCK: u64 = 512;
 
 /// The file of a volume, which need not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +39,8 @@ pub enum FileFault {
     Replaced,
     /// It has lost its end, or has not been written to its end yet.
     Shortened,
+    /// Somebody has lifted its protection, and may have written to it.
+    Unprotected,
     /// It cannot be examined, for this reason.
     Unreadable(String),
 }
@@ -79,13 +85,15 @@ impl VolumeFile {
         device_bytes.saturating_add(1)
     }
 
-    /// Records that the open file is the volume's, and is complete once it has this length.
+    /// Records that the open file is the volume's, and is complete once it has this length. From
+    /// now on it can only be appended to.
     ///
     /// # Errors
     /// The filesystem cannot store that.
     pub fn label(&self, file: &File, length: u64) -> io::Result<()> {
         let label = format!("{length} {}", self.identity(&file.metadata()?));
-        fsetxattr(file, LABEL, label.as_bytes(), XattrFlags::empty())?;
+        let write = || Ok(fsetxattr(file, LABEL, label.as_bytes(), XattrFlags::empty())?);
+        protection::lifted(file, write)?;
         file.sync_all()
     }
 
@@ -98,17 +106,16 @@ impl VolumeFile {
             ErrorKind::NotFound => FileFault::Missing,
             _ => FileFault::Unreadable(error.to_string()),
         })?;
-        let mut buffer = [0; 512];
-        let label = match lgetxattr(&self.0, LABEL, &mut buffer) {
-            Ok(count) => String::from_utf8_lossy(buffer.get(..count).unwrap_or_default()),
-            Err(rustix::io::Errno::NODATA) => return Err(FileFault::Replaced),
-            Err(error) => return Err(FileFault::Unreadable(error.to_string())),
-        };
+        let unreadable = |error: io::Error| FileFault::Unreadable(error.to_string());
+        let label = label_of(&self.0).map_err(unreadable)?;
 
         let label = label.split_once(' ').filter(|(_, it)| *it == self.identity(&about));
         match label.and_then(|(length, _)| length.parse::<u64>().ok()) {
             None => Err(FileFault::Replaced),
             Some(length) if about.len() < length => Err(FileFault::Shortened),
+            Some(_) if !protection::is_intact(&self.0).map_err(unreadable)? => {
+                Err(FileFault::Unprotected)
+            }
             Some(_) => Ok(about.len() / SECTOR * SECTOR),
         }
     }
@@ -122,7 +129,7 @@ impl VolumeFile {
     /// The file's length, if it has holes.
     pub(super) fn sparse_length(&self) -> Option<u64> {
         let about = fs::metadata(&self.0).ok()?;
-        (about.blocks().saturating_mul(SECTOR) < about.len()).then_some(about.len())
+        (about.blocks().saturating_mul(STAT_BLOCK) < about.len()).then_some(about.len())
     }
 
     /// What is wrong, for the operator.
@@ -133,6 +140,9 @@ impl VolumeFile {
             FileFault::Missing => format!("{path} is missing"),
             FileFault::Replaced => format!("{path} is not the file that was made for the volume"),
             FileFault::Shortened => format!("{path} has been shortened"),
+            FileFault::Unprotected => {
+                format!("{path} has lost the attribute `a`, so it may have been overwritten")
+            }
             FileFault::Unreadable(reason) => format!("{path} cannot be examined: {reason}"),
         }
     }
@@ -150,11 +160,13 @@ impl VolumeFile {
             let _ = fs::remove_file(&link);
         }
         self.check().map_err(|fault| self.describe(&fault))?;
+        if earlier.is_some_and(|device| self.is_on(&device)) {
+            return Ok(false);
+        }
 
-        // The agent and `crm drbd create` may come at the same time.
         let file = File::open(&self.0).map_err(failed)?;
-        file.lock().map_err(failed)?;
-        let device = LoopDevice::attach(&self.0, deadline).map_err(failed)?;
+        let attach = || LoopDevice::attach(&self.0, deadline);
+        let device = protection::lifted(&file, attach).map_err(failed)?;
         if self.device().as_ref() == Some(&device) {
             return Ok(false);
         }
@@ -206,10 +218,27 @@ impl VolumeFile {
     /// and then it does not count. But the volume's own file may have been renamed or deleted.
     fn device(&self) -> Option<LoopDevice> {
         let device = LoopDevice::named(&fs::read_link(self.disk()).ok()?)?;
-        let real = self.0.parent()?.canonicalize().ok().zip(self.0.file_name());
-        let real = real.map(|(directory, name)| directory.join(name));
-        (device.is_held() || real.is_some_and(|it| device.has_file(&it))).then_some(device)
+        let own_end = format!(" {}", self.0.display());
+        let is_renamed = || label_of(&device.file()).is_ok_and(|label| label.ends_with(&own_end));
+        (self.is_on(&device) || device.is_held() && is_renamed()).then_some(device)
     }
+
+    /// Whether the device has a file of this name, or had it before that was deleted.
+    fn is_on(&self, device: &LoopDevice) -> bool {
+        let directory = self.0.parent().and_then(|it| it.canonicalize().ok());
+        let real = directory.zip(self.0.file_name()).map(|(it, name)| it.join(name));
+        real == Some(device.file())
+    }
+}
+
+/// It is empty if the file has none.
+fn label_of(path: &Path) -> io::Result<String> {
+    let mut buffer = [0; 512];
+    let count = match lgetxattr(path, LABEL, &mut buffer) {
+        Err(rustix::io::Errno::NODATA) => 0,
+        other => other?,
+    };
+    Ok(String::from_utf8_lossy(buffer.get(..count).unwrap_or_default()).into_owned())
 }
 
 #[cfg(test)]
@@ -235,9 +264,23 @@ mod tests {
             return eprintln!("left out: only root may label a file");
         }
         let directory = TempDir::new();
+        let succeeds = |script: &str| {
+            let mut shell = std::process::Command::new("sh");
+            shell.args(["-c", script]).current_dir(&*directory).status().unwrap().success()
+        };
+
+        let volume = made(&directory, "r0");
+        assert!(succeeds("cp -a r0 backup"));
+        let mishaps = ["cp backup r0", "mv backup r0", "truncate -s 0 r0", "rm r0", "mv r0 away"];
+        let possible = mishaps.map(succeeds);
+        let afterwards = volume.check();
+        assert!(succeeds("chattr -a r0; rm -f r0"));
+        assert_eq!((possible, afterwards), ([false; 5], Ok(DEVICE_BYTES)));
+
         for (change, expected) in [
-            ("mv r0 away && mv away r0", Ok(DEVICE_BYTES)),
-            ("truncate -s +1M r0", Ok(2 * DEVICE_BYTES)),
+            ("mv r0 away && mv away r0 && chattr +a r0", Ok(DEVICE_BYTES)),
+            ("truncate -s +1M r0 && chattr +a r0", Ok(2 * DEVICE_BYTES)),
+            ("cp -a r0 copy && cp -a copy r0", Err(FileFault::Unprotected)),
             ("rm r0", Err(FileFault::Missing)),
             ("cp -a r0 copy && mv copy r0", Err(FileFault::Replaced)),
             ("rm r0 && truncate -s 2M r0", Err(FileFault::Replaced)),
@@ -246,11 +289,10 @@ mod tests {
             ("truncate -s 0 r0 && truncate -s 1M r0", Err(FileFault::Shortened)),
         ] {
             let (volume, _) = (made(&directory, "r0"), made(&directory, "r1"));
-            let mut shell = std::process::Command::new("sh");
-            assert!(
-                shell.args(["-c", change]).current_dir(&*directory).status().unwrap().success()
-            );
-            assert_eq!(volume.check(), expected, "{change}");
+            let is_changed = succeeds(&format!("chattr -a r0 r1 && {change}"));
+            let found = volume.check();
+            assert!(succeeds("chattr -f -a r?; rm -f r?") && is_changed, "{change}");
+            assert_eq!(found, expected, "{change}");
         }
     }
 
