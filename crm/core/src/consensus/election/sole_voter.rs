@@ -32,6 +32,7 @@
 //! checks gives a node authority that it did not have before.
 
 use super::{Role, is_after_a_confirmation};
+use crate::consensus::fence_slots::Turn;
 use crate::consensus::stored_state::After;
 use crate::consensus::{Consensus, Effect, View};
 use crate::data::record::{Record, Voters};
@@ -363,6 +364,7 @@ impl View<'_> {
             PossibleSuccessors::Silent(names, from) => {
                 let is_stopped = self.record().is_some_and(|record| self.stays_stopped(record));
                 let start = "`crm start --all` here switches it off and continues without it";
+                let tiebreak = self.env.config.as_ref().and_then(|it| it.tiebreak_ping.as_ref());
                 let until = if let Some(reason) = self.why_not_alone() {
                     reason
                 } else if is_stopped {
@@ -373,10 +375,12 @@ impl View<'_> {
                     format!("it waits for another {:#} (initdead)", from.since(self.env.now))
                 } else if !self.may_go_on_alone() {
                     "it checks whether another machine answers for the groups' addresses".to_owned()
-                } else if self.may_fence_successors(from) {
-                    "it has them fenced first".to_owned()
-                } else {
+                } else if !self.may_fence_successors(from) || self.turn(&names) == Turn::Never {
                     "no node can be fenced now, so it waits".to_owned()
+                } else if let Some(address) = tiebreak {
+                    format!("it has them fenced only if {address} answers its ping (tiebreak)")
+                } else {
+                    "it has them fenced first".to_owned()
                 };
                 let who = list(&names);
                 Some((
