@@ -13,9 +13,14 @@
 
 use std::fmt::Display;
 use std::io;
+use std::time::Duration;
+
+use nix::time::{ClockId, clock_gettime};
 
 use crate::contract::{Call, Context};
 use crate::shared::{procfs, state_files};
+
+const MOUNTED: &str = "mounted";
 
 /// An ordered list of names and values. A name may occur more than once.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -86,6 +91,21 @@ impl StartRecord {
             .filter(|name| *name != context.instance)
             .filter_map(read)
             .collect()
+    }
+
+    /// Adds that the start has mounted a filesystem just now.
+    pub(crate) fn with_mount_time(self) -> StartRecord {
+        let now = clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(Duration::ZERO, Duration::from);
+        self.with(MOUNTED, now.as_micros())
+    }
+
+    /// When another resource of the group has last mounted a filesystem, on the monotonic clock.
+    pub(crate) fn last_mount_of_group(context: &Context) -> Option<Duration> {
+        let group = |instance: &str| instance.split('.').next().map(str::to_owned);
+        let mut others = StartRecord::of_others(context);
+        others.retain(|(name, _)| group(name) == group(&context.instance));
+        let times = others.iter().filter_map(|(_, record)| record.first(MOUNTED)?.parse().ok());
+        times.max().map(Duration::from_micros)
     }
 
     /// Removes the record, once everything in it is gone.

@@ -424,6 +424,41 @@ fn a_covering_mount_is_reported_and_unmounted() {
 }
 
 #[test]
+fn a_bind_mount_notices_when_it_would_show_other_data() {
+    isolated(|directory| {
+        let bind = |source: &Path, at: &Path| {
+            filesystem(directory, source.to_str().expect("text"), at, "none")
+                .with("options", "bind")
+        };
+        let (source, at) = (directory_in(directory, "source"), directory_in(directory, "data"));
+        let link = directory.join("link");
+        std::os::unix::fs::symlink(&at, &link).expect("a link");
+        bind(&link, &at).run("validate").because("only a link");
+        tool(&format!("mount -t tmpfs own {}", at.display()));
+        bind(&source, &at).run("validate").because("own is mounted at");
+        tool(&format!("umount {}", at.display()));
+
+        let data = bind(&source, &at);
+        let is_degraded = || data.run("status").ok().lines.iter().any(|it| it.contains("replaced"));
+        data.run("start").ok();
+        // An edit may give it another source.
+        bind(directory, &at).run("validate").ok();
+        assert!(!is_degraded());
+        fs::rename(&source, directory.join("former")).expect("renamed");
+        assert!(is_degraded());
+        fs::create_dir(&source).expect("a new one");
+        assert!(is_degraded());
+        data.run("stop").ok();
+
+        let (file, at) = (source.join("site.db"), directory.join("site.db"));
+        fs::write(&file, "rows").expect("a file");
+        bind(&file, &at).run("start").ok();
+        assert_eq!(fs::read_to_string(&at).expect("read"), "rows");
+        bind(&file, &at).run("stop").ok();
+    });
+}
+
+#[test]
 fn works_in_a_user_namespace() {
     isolated(|directory| {
         let source = directory_in(directory, "source");

@@ -56,7 +56,9 @@ impl Walk<'_> {
         for entry in fs::read_dir(directory)? {
             let path = entry?.path();
             let name = path.display().to_string();
-            let about = fs::symlink_metadata(&path).ok().filter(|it| it.dev() == self.device);
+            // On an overlay, each file has the device of its layer.
+            let about = fs::symlink_metadata(&path).ok();
+            let about = about.filter(|it| !it.is_dir() || it.dev() == self.device);
             let is_leftover = LEFTOVERS.iter().any(|end| name.ends_with(end));
             let Some(about) = about.filter(|_| !is_leftover) else { continue };
 

@@ -3,6 +3,7 @@
 //! Start runs fsck and mounts. Stop signals the users of exactly this mount in steps, unmounts and
 //! flushes. Every call that may block in the kernel runs in a child process with a deadline.
 
+mod bind;
 mod block_devices;
 mod can_stop;
 mod data_owners;
@@ -206,6 +207,8 @@ fn validate(call: &Call, spec: &MountSpec) -> Outcome {
     if matches!(&spec.source, Source::Bind(path) | Source::Device(path) if !call.can_check(path)) {
         return Ok(());
     }
+    bind::check_is_no_link_back(spec)?;
+    bind::check_mount_point_is_free(call, spec)?;
     let may_be_absent = call.context.absent.device && spec.source.is_block_device();
     match spec.source.resolve() {
         Err(failure) if may_be_absent && failure.exit == crate::contract::Exit::Installed => {

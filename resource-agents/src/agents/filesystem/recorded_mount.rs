@@ -27,6 +27,13 @@ impl RecordedMount {
         same.then(|| RecordedMount::parse(&note)).flatten()
     }
 
+    /// Whether this or any other resource has recorded the mount.
+    pub(super) fn any_names(call: &Call, mount: &Mount) -> bool {
+        let others = StartRecord::of_others(&call.context).into_iter().map(|(_, note)| note);
+        let mut all = others.chain(StartRecord::read(&call.context));
+        all.any(|note| RecordedMount::parse(&note).is_some_and(|recorded| recorded.names(mount)))
+    }
+
     /// Builds the start record for one of our mounts.
     pub(super) fn note(spec: &MountSpec, table: &Table, mount: &Mount) -> StartRecord {
         let [filesystem, kind, source] = facts(mount);

@@ -6,6 +6,7 @@ use std::fs;
 use super::identity::FoundMount;
 use super::mountinfo::{Mount, Table};
 use super::recorded_mount::{OtherResourceMounts, RecordedMount};
+use super::source::Source;
 use super::{MountSpec, fsck, health, mount, status, stop};
 use crate::contract::{Call, Failure, Outcome, Watch};
 
@@ -35,7 +36,11 @@ pub(super) fn start(call: &Call, spec: &MountSpec) -> Outcome {
     check_not_mounted_elsewhere(call, spec)?;
     spec.check_mount_point()?;
     if !spec.at.exists() {
-        fs::create_dir(&spec.at).map_err(|error| {
+        let created = match matches!(spec.source, Source::Bind(_)) && device.is_file() {
+            true => fs::write(&spec.at, ""),
+            false => fs::create_dir(&spec.at),
+        };
+        created.map_err(|error| {
             Failure::system(format!("cannot create the mount point {}", spec.at.display()), &error)
         })?;
         call.channel.progress(format!("created the mount point {}", spec.at.display()));
@@ -49,7 +54,7 @@ pub(super) fn start(call: &Call, spec: &MountSpec) -> Outcome {
     mount::mount(spec, &device, call.context.deadline)?;
     let table = Table::read()?;
     if let Some(made) = table.mounts.iter().rev().find(|mount| mount.at == spec.at) {
-        RecordedMount::note(spec, &table, made).write(call);
+        RecordedMount::note(spec, &table, made).with_mount_time().write(call);
         disk_probe::announce(call, spec, made);
     }
     mount::set_propagation(spec)?;

@@ -10,7 +10,7 @@ use super::mount::is_remote;
 use super::mountinfo::{Mount, Table};
 use super::other_mounts::RemainingUsers;
 use super::recorded_mount::{OtherResourceMounts, RecordedMount};
-use super::{MountSpec, health, users};
+use super::{MountSpec, bind, health, users};
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::shared::procfs;
 
@@ -96,7 +96,7 @@ fn mounted(
         ))
         .silent_after(deadline)
     })?;
-    if let Some(warning) = warning {
+    if let Some(warning) = warning.or_else(|| bind::replaced_source(spec, table, mount)) {
         call.channel.attribute("degraded", warning);
     }
     // The agent must not kill the mount's users, so warn the operator before a move.

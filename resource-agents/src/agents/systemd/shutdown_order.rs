@@ -23,6 +23,10 @@ const MOUNT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The resource works without the order, so a failure is only logged. The next status check retries.
 pub(super) fn keep_unit(call: &Call, manager: &mut Manager, unit: &Unit) {
+    // The order would keep a stopped timer loaded, and it would then repeat a job when it returns.
+    if unit.name.ends_with(".timer") {
+        return;
+    }
     if let Err(failure) = keep(manager, unit, call.context.deadline.at_most(TIMEOUT)) {
         let _ = writeln!(std::io::stderr(), "{failure}");
     }

@@ -8,6 +8,7 @@ use super::unit_name::{self, RecordedUnit};
 use super::{journal, processes, related_units, shutdown_order, timeouts};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure, Outcome};
+use crate::shared::start_record::StartRecord;
 
 pub(super) fn start(call: &Call, manager: &mut Manager, name: &str) -> Outcome {
     let unit = startable_unit(manager, name)?;
@@ -28,7 +29,8 @@ pub(super) fn start(call: &Call, manager: &mut Manager, name: &str) -> Outcome {
     let began = std::time::SystemTime::now();
     let explain =
         |failure| journal::explain_start(failure, &unit.name, began, call.context.deadline);
-    if settled(call, manager, &unit, &recorded)? != State::Runs {
+    let runs = settled(call, manager, &unit, &recorded)? == State::Runs;
+    if !runs || recorded.unit.is_none() && is_older_than_mounts(call, manager, &unit) {
         // Starting an active unit does nothing, even if its processes have exited.
         let is_active = manager.text(&unit, "ActiveState")? == "active";
         // The cluster has its own limit for restarts.
@@ -55,6 +57,17 @@ pub(super) fn start(call: &Call, manager: &mut Manager, name: &str) -> Outcome {
             ))))
         }
     }
+}
+
+/// A unit that was started by hand before the group's mounts works on the data below them.
+fn is_older_than_mounts(call: &Call, manager: &mut Manager, unit: &Unit) -> bool {
+    let started = manager.time(unit, "InactiveExitTimestampMonotonic");
+    let is_older = started.is_some() && started < StartRecord::last_mount_of_group(&call.context);
+    if is_older {
+        call.channel
+            .progress(format!("{} ran before the group's mounts; restarting it", unit.name));
+    }
+    is_older
 }
 
 /// Returns the unit if it can be started and monitored.

@@ -141,7 +141,9 @@ impl Reader {
             }
             // The nodes' images have the packages.
             _ if command.starts_with("apt install ") => return,
-            "crm migrate site beta" => drop(alpha.until("crm status --check", LONG).unwrap()),
+            _ if command.starts_with("crm migrate site beta") => {
+                alpha.until("crm status --check", LONG).unwrap();
+            }
             "crm keygen --witness" => {
                 alpha.until("crm status | grep 'beta *online'", LONG).unwrap();
             }

@@ -27,6 +27,9 @@ fn i8_a_running_server_becomes_a_pair_that_survives_a_power_cut() {
     let page = PAGE.replace("--size 20G", "--size 1500M").replace("0 3 * * *", "* * * * *");
     // The page's heartbeats would take a quarter of an emulated processor.
     let page = page.replace("lease: 6s", "keepalive: 1s, deadtime: 6s");
+    // Checking and starting twelve resources keeps it busy for minutes.
+    let page = page.replace("crm apply --wait --yes", "crm apply --wait --yes --timeout 10m");
+    let page = page.replace("crm migrate site beta", "crm migrate site beta --timeout 10m");
     let is_debian_13 = std::env::var("CRM_DEBIAN").is_ok_and(|it| it == "13");
     let page = if is_debian_13 { page } else { page.replace("php8.4", "php8.2") };
     let mut reader = Reader::of(&page, &mut lab, nodes, node("witness", System::Spare));

@@ -254,7 +254,7 @@ mod tests {
             (File::create(&volume.0).unwrap(), VolumeFile::length_for(DEVICE_BYTES));
         volume.label(&file, length).unwrap();
         assert_eq!(volume.check(), Err(FileFault::Shortened), "it is not written yet");
-        file.set_len(length).unwrap();
+        io::copy(&mut io::Read::take(io::repeat(0), length), &mut &file).unwrap();
         volume
     }
 
