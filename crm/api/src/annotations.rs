@@ -23,6 +23,10 @@ pub struct Annotations {
     pub orders: SortedMap<String, Order>,
     /// The last finished interruption of each group that a fault caused.
     pub recovered: SortedMap<GroupId, Interruption>,
+    /// The node on which each group ran until the fault that still interrupts it.
+    pub interrupted_on: SortedMap<GroupId, NodeId>,
+    /// The groups that have not run since their last failure.
+    pub failing: SortedMap<GroupId, Failing>,
     /// Resources that run with a fault.
     pub degraded: Vec<Remark>,
     /// The newest `progress` line of each group that starts or stops.
@@ -42,6 +46,15 @@ pub struct Annotations {
     pub undelivered_alerts: Vec<UndeliveredAlert>,
     /// The present time on the clock of [`StampedEvent::number`].
     pub clock: Option<u64>,
+}
+
+/// The last failure of a group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failing {
+    pub node: NodeId,
+    pub error: String,
+    /// The cluster tries again, although nobody has repaired anything.
+    pub is_retried: bool,
 }
 
 /// An alert that a recipient has not taken. The alert services of all nodes try to deliver it.
@@ -110,6 +123,7 @@ impl Annotations {
         }
         self.note_run(event, on, at);
         self.note_recovery(entry, outages);
+        self.note_failure(&event.data, on);
         self.note_delivery(&event.data, on, entry.number);
         match (event.code(), &event.group) {
             (EventCode::ReloadRefused, _) => {
@@ -168,9 +182,35 @@ impl Annotations {
     }
 
     fn note_recovery(&mut self, entry: &StampedEvent, outages: &OutageLog) {
-        for past in outages.ended_by(entry).filter(|past| past.fault) {
+        // A node that returns may correct when its outage began.
+        let has_returned = entry.event.code() == EventCode::DaemonStarted;
+        let noted = self.recovered.values().filter(|_| has_returned).filter_map(|noted| {
+            outages.of(&noted.group).find(|past| past.ended_number == noted.ended_number)
+        });
+        for past in Vec::from_iter(noted.chain(outages.ended_by(entry).filter(|past| past.fault))) {
             let past = Interruption { evidence: Vec::new(), ..past.clone() };
             self.recovered.insert(past.group.clone(), past);
+        }
+    }
+
+    fn note_failure(&mut self, data: &EventData, on: &NodeId) {
+        match data {
+            EventData::StartFailed { group, reason, .. }
+            | EventData::GroupFailed { group, reason, .. } => {
+                let is_retried = self.failing.get(group).is_some_and(|it| it.is_retried);
+                let failing = Failing { node: on.clone(), error: reason.clone(), is_retried };
+                self.failing.insert(group.clone(), failing);
+            }
+            EventData::Retrying { group, .. } | EventData::RetryingHere { group, .. } => {
+                self.failing.get_mut(group).into_iter().for_each(|it| it.is_retried = true);
+            }
+            EventData::GroupRunning { group, .. } | EventData::GroupAdopted { group } => {
+                self.failing.remove(group);
+            }
+            EventData::Operator { .. } => {
+                self.failing.values_mut().for_each(|it| it.is_retried = false);
+            }
+            _ => {}
         }
     }
 

@@ -133,6 +133,15 @@ impl Downtime {
         first.outages = first.outages.saturating_add(second.outages);
     }
 
+    /// The outage that was counted from `began` has begun later.
+    pub(crate) fn shorten(&mut self, began: Duration, by: Duration) {
+        let Some(stretch) = self.stretches.iter_mut().rfind(|it| it.began <= began) else { return };
+        stretch.down = stretch.down.saturating_sub(by);
+        if stretch.began == began {
+            stretch.began += by;
+        }
+    }
+
     /// `open` is the interruption that still goes on.
     pub(crate) fn availability(
         &self,

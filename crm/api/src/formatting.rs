@@ -3,16 +3,22 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-/// Rounded to what a person wants to know: `0.4 s`, `12 s`, `3 min`, `5 h`, `4 days`.
+/// To the second below ten minutes: `0.4 s`, `12 s`, `2 min 53 s`, `15 min`, `2 h 59 min`,
+/// `2 days 23 h`.
 #[must_use]
 pub fn lasting(time: Duration) -> String {
+    let both = |large: u64, unit: &str, small: u64, part: &str| match small {
+        0 => format!("{large} {unit}"),
+        _ => format!("{large} {unit} {small} {part}"),
+    };
     match time.as_secs() {
         0 if !time.is_zero() && time.as_millis() < 100 => "0.1 s".to_owned(),
         0..=1 => format!("{:.1} s", time.as_secs_f64()),
         secs @ 2..=119 => format!("{secs} s"),
-        secs @ 120..=7199 => format!("{} min", secs / 60),
-        secs @ 7200..=172_799 => format!("{} h", secs / 3600),
-        secs => format!("{} days", secs / 86_400),
+        secs @ 120..=599 => both(secs / 60, "min", secs % 60, "s"),
+        secs @ 600..=7199 => format!("{} min", secs / 60),
+        secs @ 7200..=172_799 => both(secs / 3600, "h", secs / 60 % 60, "min"),
+        secs => both(secs / 86_400, "days", secs / 3600 % 24, "h"),
     }
 }
 
@@ -81,8 +87,8 @@ mod tests {
     fn times_are_rounded_to_what_matters() {
         let said = |secs| lasting(Duration::from_secs(secs));
         assert_eq!(
-            [said(12), said(200), said(7300), said(200_000)],
-            ["12 s", "3 min", "2 h", "2 days"]
+            [12, 173, 180, 601, 10_799, 255_600].map(said),
+            ["12 s", "2 min 53 s", "3 min", "10 min", "2 h 59 min", "2 days 23 h"]
         );
         assert_eq!(lasting(Duration::from_millis(412)), "0.4 s");
         assert_eq!([left(2_100_000), left(121_000_000)], ["3 s", "3 min"]);

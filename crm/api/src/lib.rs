@@ -33,7 +33,7 @@ mod test_events;
 mod timestamps;
 
 pub use alert_note::{alert_note, parse_alert_note};
-pub use annotations::{Annotations, Order, Remark, Repairs, UndeliveredAlert};
+pub use annotations::{Annotations, Failing, Order, Remark, Repairs, UndeliveredAlert};
 pub use availability::{Availability, Period};
 pub use client::{Client, DEFAULT_SOCKET, Stream};
 pub use command_text::{describe_command, describe_outcome};
@@ -50,9 +50,9 @@ pub use message::{
 };
 pub use outages::{Interruption, OutageLog, Pace, RecordedState, Totals};
 pub use problems::{
-    ClusterProblem, DownSince, Gravity, ProblemInput, ProblemKind, degradations, is_copy_cut_off,
-    is_safe_target, is_successor, is_wanted_on, lost_quorum, problems, progress, resync_text,
-    resyncs, steps_to_allow,
+    ClusterProblem, DownSince, Gravity, ProblemInput, ProblemKind, by_cause, degradations,
+    is_copy_cut_off, is_safe_target, is_successor, is_wanted_on, lost_quorum, problems, progress,
+    resync_text, resyncs, steps_to_allow,
 };
 pub use served::{impairment, is_left_broken, is_served, outage_cause, runs};
 pub use snapshot::Snapshot;

@@ -39,7 +39,12 @@ impl Snapshot {
     /// Worst first.
     #[must_use]
     pub fn problems(&self) -> Vec<ClusterProblem> {
+        problems(self.input())
+    }
+
+    #[must_use]
+    pub fn input(&self) -> ProblemInput<'_> {
         let Snapshot { status, devices, down_since, background, now } = self;
-        problems(ProblemInput { status, devices, down_since, background, now: *now })
+        ProblemInput { status, devices, down_since, background, now: *now }
     }
 }

@@ -1,5 +1,6 @@
 //! Follows one group through the events, and decides when an outage begins and ends.
 
+use super::intervention::Intervention;
 use super::{Interruption, Pace, RecordedState, Totals};
 use crate::availability::{Downtime, Stretch};
 use crm_collections::SortedSet;
@@ -16,6 +17,8 @@ use std::time::Duration;
 const EXPLAINS: Duration = Duration::from_secs(60);
 /// A resource that is put back faster after an external fault counts as a repair only.
 const NOTICEABLE: Duration = Duration::from_secs(1);
+/// A move that the cluster begins this soon after an impairment belongs to the same fault.
+const AFTERMATH: Duration = Duration::from_secs(15);
 /// Lines of evidence kept for one interruption.
 const EVIDENCE_MAX: usize = 8;
 
@@ -33,7 +36,7 @@ impl Moment {
         Moment { wall, number: self.number.saturating_sub(micros) }
     }
 
-    fn since(self, earlier: Moment) -> Duration {
+    pub(super) fn since(self, earlier: Moment) -> Duration {
         Duration::from_micros(self.number.saturating_sub(earlier.number))
     }
 }
@@ -54,11 +57,13 @@ struct Gap {
 pub(super) struct GroupLog {
     pub(super) on: Option<NodeId>,
     pub(super) open: Option<Interruption>,
-    /// The silence of its node is the only evidence for the open interruption.
-    only_silent: bool,
-    /// The nodes that reported that silence.
+    /// The nodes that reported the silence of its node.
     silent_to: SortedSet<NodeId>,
     gap: Option<Gap>,
+    /// The last outage was counted from this sign of life of another node, which the group's own
+    /// node can correct.
+    guessed_begin: Option<u64>,
+    intervention: Intervention,
     /// When a group that an operator had stopped began to start again.
     wanted_again: Option<u64>,
     pub(super) past: VecDeque<Interruption>,
@@ -78,7 +83,7 @@ pub(super) struct GroupLog {
     fencing: Option<Moment>,
     /// When the daemon of its node was last asked to leave.
     leaving: Option<Moment>,
-    pace: Pace,
+    pub(super) pace: Pace,
     pub(super) totals: Totals,
     pub(super) downtime: Downtime,
     /// The highest number of an entry that concerned it.
@@ -99,6 +104,11 @@ impl GroupLog {
         })
     }
 
+    /// The silence of its node is the only evidence for the open interruption.
+    fn only_silent(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.unconfirmed)
+    }
+
     /// An event about a node affects the groups that it served. Returns whether it concerns this
     /// one.
     pub(super) fn tell_of_node(
@@ -111,9 +121,15 @@ impl GroupLog {
     ) -> bool {
         let Some(node) = self.on.clone() else { return false };
         let (by_its_node, about_its_node) = (*on == node, event.node.as_ref() == Some(&node));
+        if self.open.is_some() && (about_its_node || event.node.is_none()) {
+            self.intervention.tell(&event.data, at);
+        }
         match event.code() {
             EventCode::DaemonStarted => {
                 let (began, has_sign_of_life) = (at.before(event.lasted), event.lasted.is_some());
+                if has_sign_of_life {
+                    self.correct_guess(on, began);
+                }
                 let is_better = |old: Gap| by_its_node && !old.own_node;
                 if self.gap.is_none_or(is_better) {
                     self.gap = Some(Gap { began, has_sign_of_life, own_node: by_its_node });
@@ -128,10 +144,11 @@ impl GroupLog {
                     // The node was reachable again after an earlier silence.
                     self.forget_silence();
                 }
-                self.only_silent |= self.open.is_none();
+                let is_new = self.open.is_none();
                 self.silent_to.insert(on.clone());
                 let cause = format!("node {node}, which ran it, fell silent");
                 let open = self.begin(group, began, cause.clone(), true);
+                open.unconfirmed |= is_new;
                 // A paused machine stops the group when it resumes, by a clock that is behind.
                 let owns = matches!(event.data, EventData::PeerLost { owns_groups: true, .. });
                 if owns && !open.fault && !open.stopped {
@@ -146,7 +163,7 @@ impl GroupLog {
                 }
             }
             // The machine stood still, and has the group still.
-            EventCode::Stalled if by_its_node && self.only_silent => {
+            EventCode::Stalled if by_its_node && self.only_silent() => {
                 self.confirm(at);
                 self.end(on, at, keep);
             }
@@ -154,6 +171,9 @@ impl GroupLog {
                 self.confirm(at);
                 // The power went off at some time between the request and its confirmation.
                 let asked = self.fencing.take().filter(|then| at.since(*then) < EXPLAINS);
+                if self.gap.is_some() {
+                    self.begin_in_gap(group, format!("node {node}, which ran it, was off"), at);
+                }
                 if self.open.is_none() {
                     let cause = format!("node {node}, which ran it, was fenced");
                     let open = self.begin(group, asked.unwrap_or(at), cause, true);
@@ -162,7 +182,7 @@ impl GroupLog {
                 self.note(&event.text);
             }
             // The node that missed the heartbeats was the one that was cut off.
-            EventCode::Fenced if self.only_silent => {
+            EventCode::Fenced if self.only_silent() => {
                 self.silent_to.retain(|reporter| Some(reporter) != event.node.as_ref());
                 if self.silent_to.is_empty() {
                     self.forget_silence();
@@ -208,7 +228,7 @@ impl GroupLog {
 
     /// An operator stops a group that is down. That ends its outage.
     fn give_up(&mut self, group: &GroupId, at: Moment, keep: usize) {
-        if self.open.as_ref().is_some_and(|open| !open.stopped) && !self.only_silent {
+        if self.open.as_ref().is_some_and(|open| !open.stopped) && !self.only_silent() {
             self.close(None, at, keep);
             let open = self.begin(group, at, "an operator asked to stop it".to_owned(), false);
             (open.by_operator, open.stopped) = (true, true);
@@ -217,8 +237,8 @@ impl GroupLog {
 
     /// The node has served the group all the time.
     fn forget_silence(&mut self) {
-        if std::mem::take(&mut self.only_silent) {
-            self.open = None;
+        if self.only_silent() {
+            (self.open, self.intervention) = Default::default();
         }
         self.silent_to.clear();
     }
@@ -233,8 +253,8 @@ impl GroupLog {
 
     /// From now on it is certain that the silent node does not serve the group.
     fn confirm(&mut self, at: Moment) {
-        if let (true, Some(open)) = (std::mem::take(&mut self.only_silent), &mut self.open) {
-            open.unsure = open.age(at.number);
+        if let Some(open) = self.open.as_mut().filter(|open| open.unconfirmed) {
+            (open.unconfirmed, open.unsure) = (false, open.age(at.number));
         }
     }
 
@@ -246,20 +266,46 @@ impl GroupLog {
         if self.open.as_ref().is_some_and(|open| open.stopped) {
             self.wanted_again.get_or_insert(at.number);
         }
-        let (gap, Some(node), None) = (self.gap.take(), self.on.clone(), &self.open) else {
-            return;
+        let cause = match &self.on {
+            _ if serves => format!("node {on}, which ran it, rebooted or crashed"),
+            Some(node) if self.gap.is_some() => {
+                format!("node {node}, which ran it, did not come back")
+            }
+            _ => return,
         };
-        let cause = match serves {
-            true => format!("node {on}, which ran it, rebooted or crashed"),
-            false if gap.is_some() => format!("node {node}, which ran it, did not come back"),
-            false => return,
-        };
+        self.begin_in_gap(group, cause, at);
+    }
+
+    /// The group has not survived the time in which no daemon watched it.
+    fn begin_in_gap(&mut self, group: &GroupId, cause: String, at: Moment) {
+        let (gap, None) = (self.gap.take(), &self.open) else { return };
         let open = self.begin(group, gap.map_or(at, |gap| gap.began), cause, true);
         match gap {
             Some(Gap { has_sign_of_life: false, .. }) => open.began_earlier = true,
-            Some(Gap { own_node: false, .. }) => open.unsure = open.age(at.number),
+            Some(Gap { own_node: false, began, .. }) => {
+                open.unsure = open.age(at.number);
+                self.guessed_begin = Some(began.number);
+            }
             _ => {}
         }
+    }
+
+    /// A daemon has started on `node`, whose previous one lived until `alive`.
+    fn correct_guess(&mut self, node: &NodeId, alive: Moment) {
+        let is_guessed = |it: &&mut Interruption| {
+            Some(it.began_number) == self.guessed_begin && it.from.as_ref() == Some(node)
+        };
+        let Some(outage) = self.past.iter_mut().chain(&mut self.open).find(is_guessed) else {
+            return;
+        };
+        let excess = outage.age(alive.number).min(outage.unsure);
+        if outage.ended.is_some() {
+            self.downtime.shorten(Duration::from_micros(outage.began_number), excess);
+            self.totals.down = self.totals.down.saturating_sub(excess);
+        }
+        outage.began += excess;
+        outage.began_number += u64::try_from(excess.as_micros()).unwrap_or_default();
+        (outage.unsure, self.guessed_begin) = (Duration::ZERO, None);
     }
 
     pub(super) fn stretch(&self, interruption: &Interruption, until: u64) -> Stretch {
@@ -298,6 +344,7 @@ impl GroupLog {
             self.forget_old_silence(at);
         }
         self.note_pace(event);
+        self.intervention.tell(&event.data, at);
         match &event.data {
             EventData::GroupUnserved { reason, .. } if self.open.is_none() => {
                 // Another interruption may have ended since the status first showed this one.
@@ -394,6 +441,11 @@ impl GroupLog {
                 {
                     (open.fault, open.failure) = (true, Some(format!("on {on} {reason}")));
                 }
+                if let (EventData::StartFailed { reason, .. }, Some(open)) =
+                    (&event.data, &mut self.open)
+                {
+                    (open.failed_start, open.restart) = (Some(format!("on {on} {reason}")), None);
+                }
                 if !serves || self.open.is_some() {
                     return self.note(&event.text);
                 }
@@ -434,11 +486,17 @@ impl GroupLog {
                         (format!("it was stopped on {on}: {reason}"), false)
                     }
                 };
+                let is_aftermath = |past: &&Interruption| {
+                    let ended = past.ended_number.unwrap_or_default();
+                    let since = Duration::from_micros(at.number.saturating_sub(ended));
+                    past.kept_running && since < AFTERMATH && !by_operator
+                };
+                let fault = self.past.back().filter(is_aftermath).is_some();
                 // The group has run on that node until now.
                 self.forget_silence();
                 (self.only_external_fault, self.only_impaired) = (false, false);
                 if self.open.is_none() {
-                    let open = self.begin(group, at, cause, false);
+                    let open = self.begin(group, at, cause, fault);
                     (open.by_operator, open.stopped) = (by_operator, stopped);
                     open.predicted = predicted;
                 }
@@ -510,7 +568,9 @@ impl GroupLog {
     /// Ends the open interruption. `to` serves the group from now on.
     fn close(&mut self, to: Option<&NodeId>, at: Moment, keep: usize) {
         (self.only_external_fault, self.only_impaired) = (false, false);
+        let command = self.intervention.finish(at);
         let Some(mut open) = self.open.take() else { return };
+        (open.command, open.unconfirmed) = (command.filter(|_| open.fault), false);
         self.downtime.add(self.stretch(&open, at.number));
         self.wanted_again = None;
         let length = open.age(at.number);

@@ -1,5 +1,6 @@
 //! One outage of a group.
 
+use crate::formatting::lasting;
 use crm_core::data::status::event::RestartCount;
 use crm_core::types::id::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,15 @@ pub struct Interruption {
     /// Set if it began with a restart in place.
     #[serde(default)]
     pub restart: Option<RestartCount>,
+    /// The node and the error of the last start that failed during it.
+    #[serde(default)]
+    pub failed_start: Option<String>,
+    /// The operator's command after which it ended, such as ``root (812) ran `crm clear db` ``.
+    #[serde(default)]
+    pub command: Option<String>,
+    /// Only a silence points to it, so the group may be served all the same.
+    #[serde(default)]
+    pub unconfirmed: bool,
     /// The findings and decisions during the outage, in order.
     pub evidence: Vec<String>,
     /// An operator had stopped the group, so this is no outage.
@@ -65,6 +75,51 @@ impl Interruption {
     #[must_use]
     pub fn is_upper_bound(&self) -> bool {
         !self.unsure.is_zero()
+    }
+
+    /// Its length until `now`, and how sure that is.
+    #[must_use]
+    pub fn length(&self, now: Duration) -> String {
+        format!("{}{}", self.bound(), lasting(self.lasted(now)))
+    }
+
+    /// The words that precede its length.
+    #[must_use]
+    pub fn bound(&self) -> &'static str {
+        match self {
+            Interruption { began_earlier: true, .. } => "at least ",
+            _ if self.is_upper_bound() || self.unconfirmed => "up to ",
+            _ => "",
+        }
+    }
+
+    /// What ended it, and the error of the last failed start. Empty while it lasts.
+    #[must_use]
+    pub fn ending(&self) -> String {
+        let end = match (&self.to, &self.command) {
+            _ if self.ended.is_none() => return String::new(),
+            (None, _) if self.stopped => "its start failed".to_owned(),
+            (None, _) => "an operator stopped it".to_owned(),
+            (Some(to), Some(command)) => format!("{to} served it after {command}"),
+            (Some(to), None) if self.stopped => format!("an operator started it on {to}"),
+            (Some(to), None) if self.to != self.from => format!("{to} took over"),
+            (Some(_), None) if self.kept_running => "that passed without a restart".to_owned(),
+            (Some(to), None) => format!("the cluster restarted it on {to}"),
+        };
+        match &self.failed_start {
+            Some(error) => format!("{end}; the last failed start: {error}"),
+            None => end,
+        }
+    }
+
+    /// How it began and how it ended. The status, the page and the alerts all quote this.
+    #[must_use]
+    pub fn account(&self) -> String {
+        let cause = self.failure.as_ref().unwrap_or(&self.cause);
+        match self.ending() {
+            end if end.is_empty() => cause.clone(),
+            end => format!("{cause}; then {end}"),
+        }
     }
 
     /// How long it has lasted when the history's clock shows `number`.

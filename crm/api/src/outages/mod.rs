@@ -5,6 +5,7 @@
 
 mod group_log;
 mod interruption;
+mod intervention;
 mod pace;
 
 pub use interruption::Interruption;
@@ -74,7 +75,8 @@ impl OutageLog {
     #[must_use]
     pub fn availability(&self, number: u64) -> SortedMap<GroupId, Availability> {
         let of = |(id, log): (&GroupId, &GroupLog)| {
-            let open = log.open.as_ref().map(|open| log.stretch(open, number));
+            let certain = log.open.as_ref().filter(|open| !open.unconfirmed);
+            let open = certain.map(|open| log.stretch(open, number));
             Some((id.clone(), log.downtime.availability(open, Duration::from_micros(number))?))
         };
         self.groups.iter().filter_map(of).collect()
@@ -89,6 +91,19 @@ impl OutageLog {
             Some((id.clone(), log.open.as_ref().map(|open| open.began).or(failed)?))
         };
         self.groups.iter().filter_map(open).collect()
+    }
+
+    /// The node on which each group ran until the fault that still interrupts it.
+    #[must_use]
+    pub fn interrupted_on(&self) -> SortedMap<GroupId, NodeId> {
+        let open = self.groups.values().filter_map(|log| log.open.as_ref().filter(|it| it.fault));
+        open.filter_map(|open| Some((open.group.clone(), open.from.clone()?))).collect()
+    }
+
+    /// How long the group's next start will take.
+    #[must_use]
+    pub fn predicted_start(&self, group: &GroupId) -> Duration {
+        self.groups.get(group).map(|log| log.pace).unwrap_or_default().predicted_start()
     }
 
     /// Of each group that has ever run.

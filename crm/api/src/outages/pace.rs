@@ -34,6 +34,10 @@ impl Pace {
         }
     }
 
+    pub(super) fn predicted_start(self) -> Duration {
+        Duration::from_micros(self.start.unwrap_or(UNMEASURED).as_micros())
+    }
+
     pub(super) fn predicted(self) -> Duration {
         let time = self.stop.unwrap_or(UNMEASURED) + self.start.unwrap_or(UNMEASURED);
         Duration::from_micros(time.as_micros())

@@ -298,3 +298,87 @@ fn the_late_stop_of_a_machine_that_was_paused_is_no_planned_move() {
     ]);
     assert!(log.all().all(|past| past.fault && past.cause.contains("fell silent")));
 }
+
+fn start_failed(reason: &str) -> EventData {
+    EventData::StartFailed { group: "web".into(), resource: "app".into(), reason: reason.into() }
+}
+
+#[test]
+fn the_account_names_the_last_failed_start_and_who_has_ended_the_outage() {
+    let (by, command) = ("root".to_owned(), "crm clear web".to_owned());
+    let clear = EventData::Operator { by, command, action: None };
+    let starting = EventData::GroupStarting { group: "web".into() };
+    let retry = EventData::Retrying { group: "web".into(), next_in: Span::ZERO };
+    let ending = |last: &[(u64, &str, EventData)]| {
+        let failed = [
+            (10, "alpha", running()),
+            (20, "alpha", restarting()),
+            (21, "alpha", start_failed("it is locked")),
+            (22, "beta", start_failed("no space is left")),
+        ];
+        let log = told(&[&failed, last, &[(193, "alpha", running())]].concat());
+        let outage = log.all().next().unwrap();
+        assert_eq!((outage.length(Duration::MAX).as_str(), outage.restart), ("2 min 53 s", None));
+        outage.ending()
+    };
+
+    let error = "; the last failed start: on beta no space is left";
+    assert_eq!(
+        ending(&[(100, "beta", clear.clone()), (101, "alpha", starting.clone())]),
+        format!("alpha served it after root ran `crm clear web`{error}")
+    );
+    for by_itself in [
+        [(100, "beta", clear.clone()), (150, "alpha", starting.clone())],
+        [(100, "beta", clear.clone()), (101, "beta", retry)],
+        [(100, "alpha", starting), (190, "beta", clear)],
+    ] {
+        assert_eq!(ending(&by_itself), format!("the cluster restarted it on alpha{error}"));
+    }
+}
+
+#[test]
+fn a_silence_lowers_the_availability_only_once_it_is_confirmed() {
+    let mut log = told(&[(10, "alpha", running()), (20, "beta", lost(Span::ZERO))]);
+    let down = |log: &OutageLog| log.availability(140_000_000)[&"web".into()].day.down_ms;
+    assert_eq!(down(&log), 0);
+    add(&mut log, 130, 130, "beta", EventData::Fenced { node: "alpha".into(), was_off: true });
+    assert_eq!(down(&log), 120_000);
+}
+
+#[test]
+fn a_fencing_after_a_blackout_counts_from_the_owner_s_last_sign_of_life() {
+    for (beta_gone, at_first) in [(25, 101), (625, 701)] {
+        let mut log = told(&[(10, "alpha", running())]);
+        boot(&mut log, 1025, "beta", Some(beta_gone));
+        add(
+            &mut log,
+            1080,
+            1080,
+            "beta",
+            EventData::Fenced { node: "alpha".into(), was_off: true },
+        );
+        add(&mut log, 1101, 1101, "beta", running());
+        assert_eq!(lengths(&log), [at_first]);
+
+        boot(&mut log, 1200, "alpha", Some(200));
+        assert_eq!(lengths(&log), [101]);
+        assert_eq!(log.availability(1_300_000_000)[&"web".into()].day.down_ms, 101_000);
+    }
+}
+
+#[test]
+fn the_move_away_from_a_disk_that_has_hung_belongs_to_the_fault() {
+    let (group, lasted) = (GroupId::new("web"), Span::ZERO);
+    let (resource, reason) = ("drbd".into(), String::new());
+    let frozen = EventData::GroupFrozen { group: group.clone(), resource, reason, lasted };
+    for (moved, is_fault) in [(217, true), (300, false)] {
+        let log = told(&[
+            (10, "alpha", running()),
+            (20, "alpha", frozen.clone()),
+            (216, "alpha", EventData::GroupThawed { group: group.clone(), lasted }),
+            (moved, "alpha", stopping()),
+            (moved + 44, "beta", running()),
+        ]);
+        assert_eq!(log.all().last().map(|it| it.fault), Some(is_fault));
+    }
+}

@@ -6,10 +6,11 @@ use super::replicated_data::{
 };
 use super::{ClusterProblem, Gravity, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
-use crate::replication::streams_and_can_take_over;
+use crate::replication::{can_take_over, streams_and_can_take_over};
 use crate::served::{is_left_broken, is_served, is_silent, reported, runs};
-use crate::{Annotations, Remark};
+use crate::{Annotations, Failing, Remark};
 use crm_core::data::packet::GroupPhase;
+use crm_core::data::served::database;
 use crm_core::data::status::event::SilenceFinding;
 use crm_core::data::status::{
     Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Protection, Reason, ResourcePhase,
@@ -18,6 +19,8 @@ use crm_core::data::status::{
 use crm_core::model::Follow;
 use crm_core::types::id::{GroupId, NodeId, ResourceId};
 use std::time::Duration;
+
+const FIX_AND_CLEAR: &str = "fix what the error names, then `crm clear GROUP` tries again at once";
 
 /// The problem of one group. Groups with the same finding share a line.
 struct Finding {
@@ -192,6 +195,11 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
             down(format!("it failed on {on}, which tries again after a pause{cause}"))
                 .next(format!("fix the cause on {on}"))
         }
+        _ if let Some(failing) = retried(group, seen) => {
+            let Failing { node, error, .. } = failing;
+            let awaits = Some("the cluster is trying again".to_owned());
+            Finding { awaits, ..down(format!("on {node} {error}")) }.next(FIX_AND_CLEAR)
+        }
         GroupPhase::Stopped | GroupPhase::Failed => nowhere(group, seen),
         GroupPhase::Unknown if runs_elsewhere => nowhere(group, seen),
         GroupPhase::Starting | GroupPhase::Running => starting(group, on, seen),
@@ -208,6 +216,12 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
             Finding::new(ProblemKind::GroupUnknown, why).see_why()
         }
     })
+}
+
+/// The last failure, while a retry has taken it off the cluster state.
+fn retried<'a>(group: &GroupStatus, seen: ProblemInput<'a>) -> Option<&'a Failing> {
+    let failing = seen.background.failing.get(&group.id)?;
+    (failing.is_retried && group.owner.is_some() && seen.status.quorum).then_some(failing)
 }
 
 fn after(separator: &str, text: Option<&str>) -> String {
@@ -332,16 +346,27 @@ fn on_silent_node(owner: &NodeStatus, group: &GroupStatus, seen: ProblemInput<'_
         return because(found, ", and nothing is fenced or taken over during maintenance")
             .next(format!("check {node}; {next}"));
     }
-    if is_dead {
-        return because(found, ", and another node is about to take over")
-            .next("wait; `crm events -f` shows the takeover");
-    }
     if group.reasons.0.iter().any(|reason| matches!(reason, Reason::NoSuccessor { .. })) {
         let mut others = exclusions(group);
         others.retain(|it| it.node != *node);
         let ways = after("; or ", Some(ways_out(group, &others, status).as_str()));
         let clause = format!(", and no other node can run it: {}", obstacles(&others, status));
         return because(found, &clause).next(format!("bring {node} back{ways}"));
+    }
+    let stale =
+        are_all_other_copies_stale(group, node).then_some("every other copy of its data is stale");
+    let behind =
+        lacks_standby(group, node, status).then_some("no standby is known to have all its commits");
+    let without_successor = |found: Finding, why: &str| {
+        because(found, &format!(", and {why}"))
+            .next(format!("bring {node} back, because no other node will take over"))
+    };
+    if is_dead {
+        return match stale.or(behind) {
+            Some(why) => without_successor(found, why),
+            None => because(found, ", and another node is about to take over")
+                .next("wait; `crm events -f` shows the takeover"),
+        };
     }
     let failed = owner.fencing_failure();
     let awaits = owner.switched_off_in.map(|span| match failed {
@@ -362,14 +387,32 @@ fn on_silent_node(owner: &NodeStatus, group: &GroupStatus, seen: ProblemInput<'_
              DANGER: if {node} is in fact running, GROUPS will run on two nodes at once",
             successor(group, owner, status)
         )),
-        None if are_all_other_copies_stale(group, node) => {
-            because(found, ", and every other copy of its data is stale")
-                .next(format!("bring {node} back, because no other node will take over"))
+        None if let Some(why) = stale.or(behind) => without_successor(found, why),
+        None if owner.switched_off_in.is_none() && is_fencing_out_of_reach(owner, seen) => {
+            because(found, ", and nothing is taken over without a quorum")
+                .next(quorum::next_step(seen))
         }
         None => found.next(format!(
             "wait: another node takes over when {node} is proved off; `crm events -f` shows it"
         )),
     }
+}
+
+/// Whether the group is a managed service, or follows one, that no other node may continue.
+fn lacks_standby(group: &GroupStatus, owner: &NodeId, status: &Status) -> bool {
+    let name = database(&group.id, group.follows.as_ref());
+    let service = status.services.iter().find(|service| service.id.as_str() == name);
+    service.and_then(|service| service.managed.as_ref()).is_some_and(|managed| {
+        let is_primary = managed.ledger.as_ref().is_some_and(|ledger| ledger.primary == *owner);
+        is_primary && !managed.nodes.iter().any(|it| it != owner && can_take_over(managed, it))
+    })
+}
+
+/// Whether this node lacks a quorum for another reason than the missing proof of a death: it has
+/// never heard the owner, or has had it fenced already.
+fn is_fencing_out_of_reach(owner: &NodeStatus, seen: ProblemInput<'_>) -> bool {
+    let was_fenced = seen.background.nodes.get(&owner.id).is_some_and(|it| it.fenced.is_some());
+    !seen.status.quorum && (was_fenced || owner.state == NodeState::Unseen)
 }
 
 fn are_all_other_copies_stale(group: &GroupStatus, owner: &NodeId) -> bool {
@@ -493,10 +536,7 @@ fn after_failures(group: &GroupStatus, status: &Status) -> Option<Finding> {
     };
     let mut others = exclusions(group);
     others.retain(|it| !nodes.contains(&&it.node));
-    let (mut why, mut next) = (
-        place + last.last().1,
-        "fix what the error names, then `crm clear GROUP` tries again at once".to_owned(),
-    );
+    let (mut why, mut next) = (place + last.last().1, FIX_AND_CLEAR.to_owned());
     if !others.is_empty() {
         why += &format!("; {}", obstacles(&others, status));
         next += &format!("; or {}", ways_out(group, &others, status));

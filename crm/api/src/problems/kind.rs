@@ -68,8 +68,20 @@ pub enum ProblemKind {
     CopyRolledBack { group: GroupId, node: NodeId },
     #[error("{resource} of {group} is being resynchronised")]
     Resyncing { group: GroupId, resource: ResourceId, progress: Resync },
-    #[error("{} {} and {} again", subject(.groups, "was down for", "were down for up to"), lasting(Duration::from_millis(*.millis)), if .groups.len() == 1 { "runs" } else { "run" })]
-    GroupRecovered { groups: Vec<GroupId>, millis: u64 },
+    /// `began` is a time in RFC 3339.
+    #[error(
+        "{} down for {bound}{} and {} again",
+        subject(.groups, "was", "were"),
+        lasting(Duration::from_millis(*.millis)),
+        if .groups.len() == 1 { "runs" } else { "run" }
+    )]
+    GroupRecovered {
+        groups: Vec<GroupId>,
+        millis: u64,
+        began: String,
+        #[serde(skip)]
+        bound: &'static str,
+    },
     #[error("{group} is left running on {node}, but the check of {resource} fails")]
     CheckFailing { group: GroupId, node: NodeId, resource: ResourceId, failure: CheckFailure },
     #[error("the check of {resource} in {group} cannot be run on {node}")]
@@ -234,6 +246,21 @@ impl ProblemKind {
             | Self::RepeatedRepairs { .. }
             | Self::GroupRecovered { .. } => Gravity::Note,
             _ => Gravity::Risk,
+        }
+    }
+
+    /// The node, if this is one of the stages from its failure to its return.
+    #[must_use]
+    pub fn absent_node(&self) -> Option<&NodeId> {
+        match self {
+            Self::NodeSilent(node)
+            | Self::NodeIsolated(node)
+            | Self::NodeOff(node)
+            | Self::NodeUnseen(node)
+            | Self::NodeLeft(node)
+            | Self::NodeJoining(node)
+            | Self::NodeNotVoting(node) => Some(node),
+            _ => None,
         }
     }
 

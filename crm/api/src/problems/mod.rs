@@ -10,6 +10,7 @@ mod certificates;
 mod changes;
 mod checks;
 mod config;
+mod consequences;
 mod devices;
 mod groups;
 mod kind;
@@ -30,6 +31,7 @@ mod too_old;
 mod witness_store;
 
 pub use advice::steps_to_allow;
+pub use consequences::by_cause;
 pub use groups::{degradations, progress};
 pub use kind::ProblemKind;
 pub use needs::is_wanted_on;
@@ -77,6 +79,9 @@ pub struct ClusterProblem {
     pub groups: Vec<GroupId>,
     /// The node that it is about.
     pub node: Option<NodeId>,
+    /// The lost node from which it follows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub follows_from: Option<NodeId>,
     /// Since when, RFC 3339, where that is known.
     pub since: Option<String>,
     /// The same in seconds before now.
@@ -156,6 +161,7 @@ pub fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
         problem.in_maintenance = changes::is_in_maintenance(problem, seen.status)
             || changes::is_caused_by_reboot(problem, seen.status);
     }
+    consequences::mark(&mut all, seen);
     // Sort "no other node" last: that problem follows from the problems of those nodes.
     all.sort_by_key(|it| (it.gravity, matches!(it.kind, ProblemKind::NoOtherNode(_))));
     all
@@ -170,6 +176,7 @@ impl ClusterProblem {
             kind,
             groups: Vec::new(),
             node: None,
+            follows_from: None,
             since: None,
             lasts_secs: None,
             why: String::new(),

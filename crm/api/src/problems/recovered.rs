@@ -1,9 +1,7 @@
-//! Faults that the cluster has repaired automatically. The status lists these faults for an
-//! operator who was paged.
+//! Outages that are over. The status lists them for an operator who was paged.
 
-use super::{ClusterProblem, ProblemInput, ProblemKind, WHY_CHARS};
+use super::{ClusterProblem, ProblemInput, ProblemKind};
 use crate::Interruption;
-use crate::formatting::clause;
 use crate::served::is_served;
 use crm_core::data::status::GroupStatus;
 use crm_core::data::status::event::RestartCount;
@@ -26,9 +24,9 @@ pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     recent.sort_by_key(|past| std::cmp::Reverse(past.ended));
     let mut lines = Vec::new();
     while let Some(newest) = recent.first().copied().filter(|_| lines.len() < LINES_MAX) {
-        let (same, others): (Vec<_>, _) = recent.into_iter().partition(|past| {
-            (&past.cause, &past.from, &past.to) == (&newest.cause, &newest.from, &newest.to)
-        });
+        let (same, others): (Vec<_>, _) = recent
+            .into_iter()
+            .partition(|past| past.from == newest.from && past.account() == newest.account());
         lines.extend(line(newest, &same, seen));
         recent = others;
     }
@@ -48,31 +46,28 @@ fn line(
     seen: ProblemInput<'_>,
 ) -> Option<ClusterProblem> {
     let now = seen.now;
-    let (from, to) = (newest.from.as_ref()?, newest.to.as_ref()?);
+    let from = newest.from.as_ref().filter(|_| newest.to.is_some())?;
     let mut groups: Vec<_> = same.iter().map(|past| past.group.clone()).collect();
     groups.sort();
-    let longest = same.iter().map(|past| past.lasted(now)).max()?.max(SHORTEST);
-    let millis = u64::try_from(longest.as_millis()).ok()?;
-    let kind = ProblemKind::GroupRecovered { groups: groups.clone(), millis };
-    let cause = clause(newest.failure.as_ref().unwrap_or(&newest.cause), WHY_CHARS);
-    let repair = match from == to {
-        true if newest.kept_running => "that has passed".to_owned(),
-        true => format!(
-            "the cluster restarted it on {to}{}",
-            newest.restart.map(restarts_left).unwrap_or_default()
-        ),
-        false => format!("{to} took over"),
-    };
-    let doubt =
-        if newest.began_earlier { "; how long it was down before that is unknown" } else { "" };
+    let longest = same.iter().max_by_key(|past| past.lasted(now))?;
+    let millis = u64::try_from(longest.lasted(now).max(SHORTEST).as_millis()).ok()?;
+    let bound = if groups.len() > 1 { "up to " } else { longest.bound() };
+    let began = crate::rfc3339(longest.began);
+    let kind = ProblemKind::GroupRecovered { groups: groups.clone(), millis, began, bound };
+
+    let restarts = newest.restart.filter(|_| newest.to == newest.from && newest.command.is_none());
+    let why = newest.account() + &restarts.map(restarts_left).unwrap_or_default();
     let group = seen.status.groups.iter().find(|group| group.id == newest.group)?;
     let is_excluded = group.verdicts.iter().any(|it| it.node == *from && !it.possible);
     let next = match is_excluded {
         true => format!("`crm why {}` shows what keeps it off {from}", group.id),
+        false if newest.failed_start.is_some() || newest.command.is_some() => {
+            format!("make sure that the cause is gone; `crm why {}` has the steps", group.id)
+        }
         false => format!("no command is needed for this; look for the cause in the logs of {from}"),
     };
-    let problem = ClusterProblem::new(kind).why(format!("{cause}, and {repair}{doubt}")).next(next);
-    Some(ClusterProblem { groups, ..problem }.since(newest.ended, now))
+    let problem = ClusterProblem::new(kind).why(why).next(next);
+    Some(ClusterProblem { groups, ..problem }.since(longest.ended, now))
 }
 
 /// Describes the effect of the next crash.

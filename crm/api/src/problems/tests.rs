@@ -790,3 +790,51 @@ fn a_witness_that_is_too_old_is_a_risk_and_explains_a_lost_quorum() {
         assert_eq!(advising(&status), expected, "{minor} {quorum}");
     }
 }
+
+#[test]
+fn a_lost_node_comes_first_and_its_consequences_follow_it() {
+    let broken = GroupStatus {
+        failure_details: [failure("alpha", "it is damaged")].into(),
+        phase: GroupPhase::Stopped,
+        ..GroupStatus::new("mail".into())
+    };
+    let mut status = status(vec![
+        broken,
+        running("db", "beta", able("alpha")),
+        running("web", "alpha", unable(Obstacle::Standby)),
+    ]);
+    status.nodes[1].state = NodeState::Dead;
+    let line = |it: &ClusterProblem| (it.what.clone(), it.follows_from.is_some());
+    let lines = Vec::from_iter(by_cause(&found(&status)).iter().map(line));
+    let expected = [
+        ("node beta is off", false),
+        ("db is down", true),
+        ("web has no other node to go to", true),
+        ("mail is down", false),
+    ];
+    assert_eq!(lines, expected.map(|(what, follows)| (what.to_owned(), follows)));
+}
+
+#[test]
+fn no_takeover_is_announced_to_a_stale_copy() {
+    let mut status = status(vec![running("db", "beta", able("alpha"))]);
+    status.nodes[1].state = NodeState::Dead;
+    assert!(lines(&status)[0].contains("about to take over"));
+    status.groups[0].stale_marks.insert("alpha".into(), String::new());
+    assert!(found(&status)[0].next.starts_with("bring beta back"), "{:?}", lines(&status));
+}
+
+#[test]
+fn the_error_and_its_remedy_stay_while_a_group_is_tried_again() {
+    let group = GroupStatus { phase: GroupPhase::Starting, ..running("db", "alpha", able("beta")) };
+    let failing =
+        crate::Failing { node: "beta".into(), error: "no space".into(), is_retried: true };
+    let background = Annotations { failing: [("db".into(), failing)].into(), ..Default::default() };
+    let (status, down_since, now) = (&status(vec![group]), &DownSince::new(), Duration::ZERO);
+    let found =
+        problems(ProblemInput { status, devices: &[], down_since, background: &background, now });
+    assert!(
+        found[0].why.contains("no space") && found[0].next.contains("`crm clear db`"),
+        "{found:?}"
+    );
+}

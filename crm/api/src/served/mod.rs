@@ -73,7 +73,9 @@ pub fn outage_cause(group: &GroupStatus, status: &Status) -> Option<String> {
         let is_certain = status.complete && group.phase != GroupPhase::Unknown;
         return is_certain.then(|| "no node ran it".to_owned());
     };
-    if !has_reachable_owner(group, status) || group.phase == GroupPhase::Unknown {
+    // A node without contact has an old record, and the group may long have moved.
+    let may_have_moved = !status.complete && group.phase != GroupPhase::Running;
+    if !has_reachable_owner(group, status) || group.phase == GroupPhase::Unknown || may_have_moved {
         return None;
     }
 

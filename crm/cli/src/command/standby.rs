@@ -9,7 +9,7 @@ use crate::steps::everywhere;
 use crate::steps::group_progress::stopped_on_purpose;
 use crate::steps::script_result::PreviewResult;
 use crate::steps::wait::{Progress, limit, not_in_maintenance, wait};
-use crm_api::{Exit, formatting};
+use crm_api::{Exit, Gravity, formatting};
 use crm_core::data::command::Command;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::preview::Impact;
@@ -93,7 +93,12 @@ pub(super) fn end(
     let said = session.change(Command::Online { node: id.clone() })?;
     if let Some(waiting) = waiting {
         await_redundancy(session, waiting)?;
-        return done(output, &format!("{said}; the cluster is fully redundant"));
+        let problems = session.snapshot()?.problems();
+        let state = match problems.iter().find(|it| it.gravity != Gravity::Note) {
+            Some(problem) => format!("it is ready, but `crm status` reports: {}", problem.what),
+            None => "the cluster is fully redundant".to_owned(),
+        };
+        return done(output, &format!("{said}; {state}"));
     }
 
     if status.nodes.iter().any(|node| node.id == *id && node.state != NodeState::Online) {

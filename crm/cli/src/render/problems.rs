@@ -1,4 +1,4 @@
-//! The problems of the cluster, worst first, one line each.
+//! The problems of the cluster, one line each.
 
 use crate::local_time;
 use crate::output::{Output, Tone};
@@ -11,7 +11,8 @@ pub(crate) fn draw(cluster: &str, problems: &[ClusterProblem], output: &Output) 
     if problems.is_empty() {
         return output.tone(Tone::Good, &format!("cluster {cluster} has no problems")) + "\n";
     }
-    let problems = merged(problems);
+    let problems = crm_api::by_cause(problems);
+    let problems = merged(&problems);
     let shown = if problems.len() > LINES_MAX { LINES_MAX - 1 } else { problems.len() };
     let mut text = String::new();
     for (index, (problem, others)) in problems.iter().enumerate().take(shown) {
@@ -60,7 +61,12 @@ pub(crate) fn marked_line(problem: &ClusterProblem, output: &Output) -> String {
 /// The problem in one line, since when by the reader's clock.
 pub(crate) fn line(problem: &ClusterProblem) -> String {
     let since = problem.since.as_deref().and_then(moment).map(local_time::local);
-    problem.line(since.as_deref())
+    let ProblemKind::GroupRecovered { began, .. } = &problem.kind else {
+        return problem.line(since.as_deref());
+    };
+    let began = moment(began).map(local_time::local).unwrap_or_default();
+    let why = format!("at {began}, {}", problem.why);
+    ClusterProblem { why, ..problem.clone() }.line(since.as_deref())
 }
 
 /// Says the same without colours.

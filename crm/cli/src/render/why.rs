@@ -5,7 +5,7 @@ use super::table::table;
 use crate::group_state::{GroupState, is_running, other_copies};
 use crate::local_time;
 use crate::output::{Output, Tone};
-use crm_api::formatting::{clause, lasting};
+use crm_api::formatting::clause;
 use crm_api::{
     ClusterProblem, Gravity, Interruption, OutageLog, ProblemKind, Snapshot, degradations,
     is_served, runs,
@@ -256,20 +256,20 @@ fn mention(group: &GroupStatus, text: &str) -> String {
 
 /// Cause, evidence, result, and how long that took.
 fn interruption(past: &Interruption, now: Duration, short: &impl Fn(&str) -> String) -> String {
-    let bound = if past.began_earlier { "at least " } else { "" };
-    let bound = if past.ended.is_some() && past.is_upper_bound() { "up to " } else { bound };
-    let lasted = format!("{bound}{}", lasting(past.lasted(now)));
+    let lasted = past.length(now);
     let mut text = format!("{}  {}", local_time::local(past.began), short(&past.cause));
     for evidence in &past.evidence {
         text.push_str(&format!("\n            {}", short(evidence)));
     }
     let end = match (past.ended, &past.to) {
         (Some(ended), Some(to)) => {
-            format!("{}  served by {to} after {lasted} without service", local_time::local(ended))
+            let (ended, ending) = (local_time::local(ended), past.ending());
+            format!("{ended}  served by {to} after {lasted} without service: {ending}")
         }
         (Some(ended), None) => {
             format!("{}  still not served after {lasted}", local_time::local(ended))
         }
+        _ if past.unconfirmed => "whether it has been served since is unknown".to_owned(),
         _ => format!("no node has reported it running since, for {lasted}"),
     };
     format!("{text}\n  {end}")

@@ -35,7 +35,11 @@ impl Checkpoint {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Checkpoint::empty()),
             bytes => bytes?,
         };
-        serde_json::from_slice(&bytes).or_else(|error| {
+        let upgraded = serde_json::from_slice(&bytes).and_then(|mut stored| {
+            crate::migrate::history::upgrade_checkpoint(&mut stored);
+            serde_json::from_value(stored)
+        });
+        upgraded.or_else(|error| {
             std::fs::rename(directory.join(FILE), directory.join(DAMAGED))?;
             warn(directory, &format!("is damaged, and was renamed to {DAMAGED}: {error}"));
             Ok(Checkpoint::empty())
@@ -79,6 +83,17 @@ fn warn(directory: &Path, fault: &str) {
 mod tests {
     use super::*;
     use crm_test_support::TempDir;
+
+    #[test]
+    fn a_silence_in_the_checkpoint_of_0_6_0_stays_unconfirmed() {
+        let directory = TempDir::new();
+        let open = crm_api::Interruption { group: "web".into(), ..Default::default() };
+        let log = serde_json::json!({"on": "alpha", "open": open, "only_silent": true});
+        let stored = serde_json::json!({"until": 7, "story": {"groups": {"web": log}}});
+        std::fs::write(directory.join(FILE), stored.to_string()).expect("written");
+        let outages = Checkpoint::load(&directory).outages;
+        assert_eq!(Vec::from_iter(outages.all().map(|it| it.unconfirmed)), [true]);
+    }
 
     #[test]
     fn a_damaged_checkpoint_is_kept() {

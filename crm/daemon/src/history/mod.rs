@@ -71,7 +71,13 @@ impl History {
     pub(crate) fn annotations(&self) -> Annotations {
         let clock = self.clock().read(Reading::now());
         let availability = self.outages().availability(clock);
-        Annotations { availability, clock: Some(clock), ..self.background().clone() }
+        let interrupted_on = self.outages().interrupted_on();
+        Annotations {
+            availability,
+            interrupted_on,
+            clock: Some(clock),
+            ..self.background().clone()
+        }
     }
 
     /// The groups that are down, and since when.

@@ -118,6 +118,24 @@ mod tests {
     }
 
     #[test]
+    fn a_former_owner_without_contact_records_nothing() {
+        let group = GroupStatus {
+            owner: Some("alpha".into()),
+            phase: GroupPhase::Stopped,
+            ..GroupStatus::new("db".into())
+        };
+        let nodes = vec![NodeStatus::new("alpha".into(), NodeState::Online)];
+        let history = [("db".into(), RecordedState::Served)].into();
+        for (complete, events) in [(false, 0), (true, 1)] {
+            let (nodes, groups) = (nodes.clone(), vec![group.clone()]);
+            let status = Status { complete, nodes, groups, ..Status::default() };
+            let mut recorder = OutageRecorder::default();
+            let found = (0..5).flat_map(|_| recorder.compare(Time::default(), &status, &history));
+            assert_eq!(found.count(), events);
+        }
+    }
+
+    #[test]
     fn nothing_is_recorded_for_a_moment_or_a_doubt_or_what_the_history_has() {
         assert_eq!(recorded(".f.f.????.", |_| RecordedState::Served), []);
         assert_eq!(recorded("ffff...", |_| RecordedState::Interrupted), []);

@@ -67,7 +67,8 @@ async fn report_changes(
 
 fn faults(links: &[LinkCounters], own: &[InterfaceAddress]) -> SortedMap<u8, LinkFault> {
     let fault = |link: &LinkCounters| {
-        let address = link.address.parse::<SocketAddr>().ok().map(|socket| socket.ip());
+        let socket = link.address.parse::<SocketAddr>().ok();
+        let address = socket.map(|socket| socket.ip());
         let found = own.iter().find(|candidate| Some(candidate.ip) == address);
         match (found, address) {
             (Some(found), _) if !found.flags.contains(InterfaceFlags::IFF_RUNNING) => {
@@ -81,7 +82,12 @@ fn faults(links: &[LinkCounters], own: &[InterfaceAddress]) -> SortedMap<u8, Lin
             (None, Some(address)) if !is_local(address) => {
                 Some(LinkFault::AddressMissing { address: address.to_string() })
             }
-            _ => link.problem.clone().map(|error| LinkFault::Unbound { error }),
+            _ => {
+                let error = link.problem.clone()?;
+                // An address that has just come is bound at the next attempt.
+                let is_free = socket.is_some_and(|socket| UdpSocket::bind(socket).is_ok());
+                (!is_free).then_some(LinkFault::Unbound { error })
+            }
         }
     };
     links.iter().filter_map(|link| Some((link.link, fault(link)?))).collect()
@@ -119,6 +125,16 @@ mod tests {
         let down = fault("192.0.2.1", &[("eth1", "192.0.2.1", InterfaceFlags::empty())]);
         assert_eq!(down, Some(LinkFault::InterfaceDown { interface: interface() }));
         assert_eq!(fault("198.51.100.1", &[connected, unplugged]), None);
+    }
+
+    #[test]
+    fn a_failed_bind_is_a_fault_only_while_the_port_is_taken() {
+        let other = UdpSocket::bind("127.0.0.1:0").expect("a port");
+        let address = other.local_addr().expect("its address").to_string();
+        let links = [LinkCounters { address, problem: Some(String::new()), ..Default::default() }];
+        assert_eq!(faults(&links, &[]).len(), 1);
+        drop(other);
+        assert_eq!(faults(&links, &[]).len(), 0);
     }
 
     #[test]

@@ -29,6 +29,16 @@ pub(crate) fn upgrade(event: &mut Event) {
     }
 }
 
+/// Up to 0.6.0, the mark of an unconfirmed outage stood beside it in the checkpoint.
+pub(crate) fn upgrade_checkpoint(checkpoint: &mut serde_json::Value) {
+    let groups = checkpoint.pointer_mut("/story/groups").and_then(|it| it.as_object_mut());
+    for log in groups.into_iter().flat_map(|groups| groups.values_mut()) {
+        if log["only_silent"] == true && log["open"].is_object() {
+            log["open"]["unconfirmed"] = true.into();
+        }
+    }
+}
+
 /// Only these events had fields that were read from the text.
 fn parse(event: &Event) -> Option<EventData> {
     let (text, group, resource) =
