@@ -32,6 +32,21 @@ pub struct Alert {
     pub event: Option<Event>,
     /// The outage that has ended.
     pub outage: Option<Interruption>,
+    /// The alert of a lost node reports the same, so this one is only for those who do not get that.
+    #[serde(default)]
+    pub is_covered: bool,
+    /// Its sender had a quorum, so the problem was real even if it is over before anyone hears of it.
+    #[serde(default)]
+    pub is_certain: bool,
+    /// A resolution that no alert has preceded, so it is the only word about its problem.
+    #[serde(default)]
+    pub is_past: bool,
+    /// The lost node from which it follows.
+    #[serde(skip)]
+    pub lost_node: Option<NodeId>,
+    /// In the alert of a lost node: what has become of its groups.
+    #[serde(skip)]
+    pub takeovers: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,6 +93,11 @@ impl Alert {
             lasted: None,
             event: None,
             outage: None,
+            is_covered: false,
+            is_certain: false,
+            is_past: false,
+            lost_node: None,
+            takeovers: String::new(),
         }
     }
 
@@ -104,9 +124,19 @@ impl Alert {
         }
     }
 
+    /// An open alert is sent again when this changes.
+    pub(crate) fn gist(&self) -> &str {
+        if self.takeovers.is_empty() { &self.next } else { &self.takeovers }
+    }
+
     pub(crate) fn is_for(&self, recipient: &AlertSpec) -> bool {
         let takes = |kind| recipient.on.contains(&kind);
+        // The account of a finished outage pages nobody, unless it goes to a pager.
+        let is_account = self.outage.is_some()
+            && matches!(self.state, State::Resolved { .. })
+            && !recipient.hook.format.is_pager();
         match self.state {
+            _ if self.is_covered && takes(AlertKind::Risk) && !is_account => false,
             State::Firing(gravity) => takes(self.kind) || takes(kind_of(gravity)),
             State::Resolved { kind, gravity, .. } => {
                 // For the kinds that are older than resolutions, `repaired` must be chosen.

@@ -10,24 +10,14 @@ use crm_collections::SortedMap;
 use crm_config::AlertKind;
 use crm_core::data::status::{Status, Warning};
 use crm_core::types::digest::digest;
-use crm_core::types::id::GroupId;
+use crm_core::types::id::{GroupId, NodeId};
 use serde_json::Value;
 
 pub(crate) const QUORUM: &str = "quorum";
 pub(crate) const ALONE: &str = "alone";
 const DOWN: &str = "down/";
+const NODE: &str = "node/";
 const NOT_READY: &str = "not-ready/";
-
-/// The stages through which a node goes from its failure to its return.
-const NODE_ABSENT: [&str; 7] = [
-    "node-silent",
-    "node-isolated",
-    "node-off",
-    "node-unseen",
-    "node-left",
-    "node-joining",
-    "node-not-voting",
-];
 
 /// The `details` that identify a problem. The other details only describe the problem, and may
 /// change.
@@ -56,6 +46,15 @@ pub(crate) fn group_of(condition: &str) -> Option<GroupId> {
     condition.strip_prefix(DOWN).map(GroupId::new)
 }
 
+pub(crate) fn absent(node: &NodeId) -> String {
+    format!("{NODE}{node}")
+}
+
+/// The reverse of [`absent`].
+pub(crate) fn node_of(condition: &str) -> Option<NodeId> {
+    condition.strip_prefix(NODE).map(NodeId::new)
+}
+
 /// A group that has moved is not checked for readiness on its new node, although nothing was
 /// repaired there.
 pub(crate) fn moved_to_unready_node(name: &str, alert: &Alert, status: &Status) -> Option<String> {
@@ -64,14 +63,16 @@ pub(crate) fn moved_to_unready_node(name: &str, alert: &Alert, status: &Status) 
     name.starts_with(NOT_READY).then(|| format!("{} has moved to {node}", group.id))
 }
 
-/// The alert for each present condition. Of several problems with one condition, the first counts.
-/// The caller completes each text, and appends the next step.
+/// The alert for each present condition. Of several problems with one condition, the first counts,
+/// unless a lost node explains it and not the other. The caller completes each text, and appends the next step.
 pub(crate) fn present(
     snapshot: &Snapshot,
     problems: &[ClusterProblem],
 ) -> SortedMap<String, Alert> {
     let mut all = SortedMap::new();
-    for problem in problems.iter().filter(|problem| problem.gravity != Gravity::Note) {
+    let mut problems = Vec::from_iter(problems.iter().filter(|it| it.gravity != Gravity::Note));
+    problems.sort_by_key(|problem| problem.follows_from.is_some());
+    for problem in problems {
         let json = serde_json::json!(problem);
         let code = json["code"].as_str().unwrap_or_default();
         let mut add = |kind, key: String, group: Option<&GroupId>| {
@@ -88,11 +89,13 @@ pub(crate) fn present(
                 code: Some(code.to_owned()),
                 cause: if problem.why.is_empty() { &problem.what } else { &problem.why }.clone(),
                 next: own_next.unwrap_or(&problem.next).clone(),
+                is_certain: snapshot.status.quorum,
+                lost_node: problem.follows_from.clone(),
                 ..Alert::notice(kind, key, text, snapshot.now)
             });
         };
         let kind = kind_of(problem.gravity);
-        match (&problem.kind, &problem.node) {
+        match (&problem.kind, problem.kind.absent_node()) {
             (ProblemKind::NoQuorum { .. }, _) => add(AlertKind::QuorumLost, QUORUM.into(), None),
             (ProblemKind::NoOtherNode(_), _) => add(AlertKind::NoOtherNode, ALONE.into(), None),
             // Without a coordinator, nothing is known of the groups of any other node.
@@ -106,9 +109,7 @@ pub(crate) fn present(
             _ if kind == AlertKind::Down && !problem.groups.is_empty() => {
                 problem.groups.iter().for_each(|group| add(kind, down(group), Some(group)));
             }
-            (_, Some(node)) if NODE_ABSENT.contains(&code) => {
-                add(kind, format!("node/{node}"), None)
-            }
+            (_, Some(node)) => add(kind, absent(node), None),
             _ if problem.groups.is_empty() => add(kind, identity(code, None, &json), None),
             _ => {
                 for group in &problem.groups {

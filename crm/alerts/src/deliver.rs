@@ -62,6 +62,12 @@ pub fn deliver(spec: &AlertSpec, alert: &Alert) -> Result<(), Undelivered> {
     }
 }
 
+/// Returns when the server of a web hook has answered, and at once for any other recipient.
+pub(crate) fn reach(spec: &AlertSpec) -> Result<(), String> {
+    let AlertTo::Webhook(to) = &spec.to else { return Ok(()) };
+    crm_http::reach(&value_or_file(to)?, LIMIT).map_err(|it| format!("the web hook failed: {it}"))
+}
+
 /// Whether the command line is the name of a program and nothing else.
 fn is_bare_script(line: &str) -> bool {
     let is_quoted = |quote: char| {
@@ -82,9 +88,11 @@ fn post(to: &str, hook: &Hook, alert: &Alert) -> Result<(), String> {
     }
     let routing_key = value_or_file(hook.routing_key.as_deref().unwrap_or_default())?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let body = formats::body(hook.format, alert, &routing_key, now).to_string();
-    crm_http::post_json(&url, &headers(&hook.headers)?, &body, LIMIT)
-        .map_err(|problem| format!("the web hook failed: {problem}"))
+    let headers = headers(&hook.headers)?;
+    let post =
+        |body: &serde_json::Value| crm_http::post_json(&url, &headers, &body.to_string(), LIMIT);
+    let bodies = formats::bodies(hook.format, alert, &routing_key, now);
+    bodies.iter().try_for_each(post).map_err(|problem| format!("the web hook failed: {problem}"))
 }
 
 /// The text itself, or the content of the file if it is a path.

@@ -1,7 +1,7 @@
 //! Decides which node sends. Every node derives that from the same status.
 
 use crm_api::Snapshot;
-use crm_core::data::status::NodeState;
+use crm_core::data::status::{NodeState, NodeStatus, WithoutQuorum};
 use crm_core::types::id::NodeId;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -11,8 +11,10 @@ pub(crate) struct Duty {
     /// is the sender.
     pub(crate) able: Vec<NodeId>,
     pub(crate) quorum: bool,
-    /// Fewer than half of the voters are reachable, so the others may have a quorum.
-    pub(crate) minority: bool,
+    /// The number of nodes whose heartbeats arrive, with this one.
+    pub(crate) heard: usize,
+    /// This node has just booted or is cut off, so the others may have a quorum and serve everything.
+    pub(crate) is_blind: bool,
 }
 
 impl Duty {
@@ -28,11 +30,18 @@ impl Duty {
         able.retain(|node| !snapshot.background.without_alert_service.contains(node));
         let voters = || status.nodes.iter().chain(&status.witness).filter(|node| node.voter);
         let reachable = voters().filter(|node| node.state == NodeState::Online).count();
+        let is_heard =
+            |it: &&NodeStatus| matches!(it.state, NodeState::Online | NodeState::Joining);
+        let is_minority = reachable * 2 < voters().count();
+        let is_new = status.nodes.iter().any(|node| node.state == NodeState::Unseen);
+        let mut groups = status.groups.iter();
+        let acts_alone = groups.any(|it| it.without_quorum == Some(WithoutQuorum::Maintained));
         Duty {
             me: status.node.clone(),
             able,
             quorum: status.quorum,
-            minority: !status.quorum && reachable * 2 < voters().count(),
+            heard: status.nodes.iter().chain(&status.witness).filter(is_heard).count(),
+            is_blind: !status.quorum && (is_minority || is_new && !acts_alone),
         }
     }
 

@@ -16,8 +16,22 @@ const SUMMARY_BYTES_MAX: usize = 1024;
 const DEDUP_KEY_BYTES_MAX: usize = 255;
 const SLACK_BYTES_MAX: usize = 3000;
 
-/// `now` is the wall clock.
-pub(crate) fn body(format: HookFormat, alert: &Alert, routing_key: &str, now: Duration) -> Value {
+/// What is posted, in order. `now` is the wall clock.
+///
+/// A pager ignores the resolution of an alert that it never had. So a past event opens one that ends
+/// by itself.
+pub(crate) fn bodies(
+    format: HookFormat,
+    alert: &Alert,
+    routing_key: &str,
+    now: Duration,
+) -> Vec<Value> {
+    let state = State::Notice { has_resolution: false };
+    let event = (alert.is_past && format.is_pager()).then(|| Alert { state, ..alert.clone() });
+    event.iter().chain([alert]).map(|alert| body(format, alert, routing_key, now)).collect()
+}
+
+fn body(format: HookFormat, alert: &Alert, routing_key: &str, now: Duration) -> Value {
     match format {
         HookFormat::Json => own(alert),
         HookFormat::Slack => slack(alert),
@@ -136,6 +150,18 @@ mod tests {
         assert!(firing["payload"]["summary"].as_str().unwrap().len() <= 1024);
         let (firing, resolved) = pair(HookFormat::Json);
         assert_eq!((&firing["key"], &firing["kind"]), (&resolved["key"], &resolved["resolves"]));
+    }
+
+    #[test]
+    fn a_past_event_reaches_a_pager_and_leaves_nothing_open() {
+        let at = Duration::from_secs(1000);
+        let state = State::Resolved { kind: AlertKind::Down, gravity: Gravity::Down, since: at };
+        let past = Alert { state, is_past: true, ..Alert::test("shop", None, at) };
+        let posts = |format| bodies(format, &past, "k", at);
+        let actions = posts(HookFormat::PagerDuty).into_iter().map(|it| it["event_action"].clone());
+        assert_eq!(Vec::from_iter(actions), ["trigger", "resolve"]);
+        assert_eq!(posts(HookFormat::Alertmanager)[0][0]["endsAt"], rfc3339(at + NOTICE_FIRES_FOR));
+        assert_eq!(posts(HookFormat::Json).len(), 1);
     }
 
     #[test]

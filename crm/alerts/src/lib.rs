@@ -2,8 +2,8 @@
 //!
 //! The service runs on every node and follows the status and the history of the cluster. The
 //! coordinator's node sends, and notes that in the history. So a later coordinator repeats nothing,
-//! and resolves what its predecessor opened. It is a separate process, so a mail server that hangs
-//! cannot affect the daemon.
+//! and resolves what its predecessor opened. Each attempt to deliver first asks what is true now.
+//! It is a separate process, so a mail server that hangs cannot affect the daemon.
 
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
@@ -22,6 +22,7 @@ mod redelivery;
 mod serve;
 mod spool;
 mod triggers;
+mod truth;
 mod variables;
 
 pub use alert::{Alert, State};

@@ -6,7 +6,9 @@
 //! - `is KEY KIND GRAVITY GROUP NODE MILLISECONDS`, beside `began`: what the resolution must repeat.
 //!   Beside `ended` it names the alert that was resolved; without it, all of the condition's were;
 //! - `next CONDITION DIGEST`: the next step that the alert names. Without `began`, the note is
-//!   that of an open alert which was sent again.
+//!   that of an open alert which was sent again;
+//! - `covered`, beside `began`: the alert is only for those who do not get that of a lost node;
+//! - `told KEY`: a recipient has got that alert only now, perhaps after its resolution.
 //!
 //! A reader skips the forms that it does not know.
 
@@ -28,6 +30,9 @@ const STEPS_MAX: usize = 32;
 const NONE: &str = "*";
 /// The key with which `crm alerts test` asks all nodes for a test alert.
 pub(crate) const TEST: &str = "test";
+pub(crate) const COVERED: &str = "covered";
+/// Precedes the consequences in the alert of a lost node.
+pub(crate) const FOLLOWS: &str = ". What follows from it: ";
 /// Precedes the next step in an alert's text. The history stores only that text, so this is part of
 /// the stored format.
 pub(crate) const NEXT: &str = ". Next: ";
@@ -51,10 +56,11 @@ struct Condition {
 }
 
 /// The labels by which a recipient distinguishes alerts.
-type Labels = String;
+pub(crate) type Labels = String;
 
-fn labels(alert: &Alert) -> Labels {
-    description(&Alert { lasted: None, ..alert.clone() })
+/// They are the same in an alert and in its resolution.
+pub(crate) fn labels(alert: &Alert) -> Labels {
+    description(&Alert { kind: alert.topic(), lasted: None, ..alert.clone() })
 }
 
 /// A condition whose alert has been sent.
@@ -63,6 +69,8 @@ pub(crate) struct Open {
     pub(crate) alert: Alert,
     pub(crate) number: u64,
     pub(crate) by: Option<NodeId>,
+    /// The number of the last `began` or `told`. Only a later resolution ends it.
+    told: u64,
     /// The digests of the next steps that were sent, by the numbers of their notes.
     steps: SortedMap<u64, String>,
 }
@@ -90,9 +98,10 @@ impl Open {
         }
     }
 
-    /// The alert's text without its next step.
+    /// The alert's text without its consequences and its next step.
     pub(crate) fn headline(&self) -> &str {
-        self.alert.text.split(NEXT).next().unwrap_or_default()
+        let first = |text, end| str::split(text, end).next().unwrap_or_default();
+        first(first(&self.alert.text, NEXT), FOLLOWS)
     }
 }
 
@@ -103,6 +112,7 @@ pub(crate) enum Mark<'a> {
     Began(&'a str),
     Ended(&'a str),
     Description(&'a str),
+    Told(&'a str),
     Next { condition: &'a str, digest: &'a str },
 }
 
@@ -110,6 +120,8 @@ impl Mark<'_> {
     pub(crate) fn parse(text: &str) -> Mark<'_> {
         match (text.split_once(' '), text.rsplit_once(' ')) {
             (Some(("is", fields)), _) => Mark::Description(fields),
+            // A node may have that name too.
+            (Some(("told", key)), _) if key.parse::<u64>().is_err() => Mark::Told(key),
             (Some(("next", fields)), Some((_, digest))) if fields != digest => {
                 Mark::Next { condition: fields.split(' ').next().unwrap_or_default(), digest }
             }
@@ -127,6 +139,7 @@ impl fmt::Display for Mark<'_> {
             Mark::Began(condition) => write!(out, "{condition} began"),
             Mark::Ended(condition) => write!(out, "{condition} ended"),
             Mark::Description(fields) => write!(out, "is {fields}"),
+            Mark::Told(key) => write!(out, "told {key}"),
             Mark::Next { condition, digest } => write!(out, "next {condition} {digest}"),
         }
     }
@@ -179,7 +192,10 @@ impl Marks {
     /// Reading an entry twice does no harm.
     pub(crate) fn tell(&mut self, entry: &StampedEvent) {
         let EventData::AlertSent { message, keys } = &entry.event.data else { return };
-        let blank = Alert::notice(AlertKind::Risk, String::new(), message.clone(), entry.at());
+        let blank = Alert {
+            is_covered: keys.iter().any(|mark| mark == COVERED),
+            ..Alert::notice(AlertKind::Risk, String::new(), message.clone(), entry.at())
+        };
         let described = keys.iter().find_map(|mark| described(mark, &blank));
         for mark in keys {
             match Mark::parse(mark) {
@@ -190,7 +206,10 @@ impl Marks {
                     if known.get(&labels(&alert)).is_none_or(|known| known.number < entry.number) {
                         let (number, by, steps) =
                             (entry.number, entry.on.clone(), SortedMap::new());
-                        known.insert(labels(&alert), Open { alert, number, by, steps });
+                        known.insert(
+                            labels(&alert),
+                            Open { alert, number, by, told: number, steps },
+                        );
                     }
                 }
                 Mark::Ended(name) => {
@@ -206,9 +225,14 @@ impl Marks {
                         }
                     }
                 }
+                Mark::Told(key) => {
+                    let all = self.conditions.values_mut().flat_map(|it| it.began.values_mut());
+                    let began = all.filter(|it| it.alert.key == key && it.number <= entry.number);
+                    began.for_each(|open| open.told = open.told.max(entry.number));
+                }
                 Mark::Notice(TEST) => self.test_requested = self.test_requested.max(entry.number),
+                Mark::Notice(COVERED) | Mark::Description(_) => {}
                 Mark::Notice(key) => self.mark_notice(key),
-                Mark::Description(_) => {}
             }
         }
     }
@@ -231,16 +255,12 @@ impl Marks {
         let known = self.conditions.get(condition)?;
         let ended =
             |labels: &Labels| known.ended.get(&None).max(known.ended.get(&Some(labels.clone())));
-        let open = known.began.iter().filter(|(labels, open)| Some(&open.number) > ended(labels));
+        let open = known.began.iter().filter(|(labels, open)| Some(&open.told) > ended(labels));
         open.map(|(_, open)| open).max_by_key(|open| open.number)
     }
 
     pub(crate) fn all_open(&self) -> impl Iterator<Item = (&String, &Open)> {
         self.conditions.keys().filter_map(|name| Some((name, self.open(name)?)))
-    }
-
-    pub(crate) fn has_open_alert(&self, key: &str) -> bool {
-        self.all_open().any(|(_, open)| open.alert.key == key)
     }
 
     /// The number of the condition's last `ended`, or 0.
@@ -273,6 +293,8 @@ mod tests {
             ("is down/web down down web * 0", Mark::Description("down/web down down web * 0")),
             ("next down/web 0a1b2c3d", Mark::Next { condition: "down/web", digest: "0a1b2c3d" }),
             ("next 17", Mark::Notice("next 17")),
+            ("told down/web", Mark::Told("down/web")),
+            ("told 17", Mark::Notice("told 17")),
         ] {
             assert_eq!((Mark::parse(text), mark.to_string().as_str()), (mark, text));
         }

@@ -70,6 +70,10 @@ impl Notices {
             node: event.node.clone().or(entry.on.clone()),
             cause: outage.as_ref().map_or(&event.text, |outage| &outage.cause).clone(),
             event: Some(event.clone()),
+            lost_node: match &outage {
+                Some(outage) => outage.from.clone(),
+                None => event.node.clone().filter(|_| event.group.is_none()),
+            },
             outage,
             ..Alert::notice(kind, key, text, entry.at())
         };
@@ -149,11 +153,6 @@ fn served_again(past: &Interruption) -> Option<(AlertKind, String)> {
 /// The total length of finished outages, and how sure that is.
 pub(crate) fn length(outages: &[&Interruption]) -> String {
     let total = lasting(outages.iter().map(|past| past.lasted(past.began)).sum());
-    if outages.iter().any(|past| past.began_earlier) {
-        format!("at least {total}")
-    } else if outages.iter().any(|past| past.is_upper_bound()) {
-        format!("up to {total}")
-    } else {
-        total
-    }
+    let bound = outages.iter().map(|past| past.bound()).find(|it| !it.is_empty());
+    format!("{}{total}", bound.unwrap_or_default())
 }

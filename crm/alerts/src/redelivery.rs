@@ -5,6 +5,7 @@
 
 use crate::alert::{Alert, State};
 use crate::duty::Duty;
+use crate::truth::{Truth, Verdict};
 use crm_api::UndeliveredAlert;
 use crm_collections::SortedMap;
 use crm_config::{AlertKind, AlertSpec, AlertTo};
@@ -71,13 +72,15 @@ pub(crate) fn packed(alert: &Alert) -> String {
     serde_json::json!(short).to_string()
 }
 
-/// Whether a later alert with the same key says otherwise.
-pub(crate) fn is_outdated(alert: &Alert, is_open: impl Fn(&str) -> bool) -> bool {
-    match alert.state {
-        State::Firing(_) => !is_open(&alert.key),
-        State::Resolved { .. } => is_open(&alert.key),
-        State::Notice { .. } => false,
-    }
+/// The open alert with this key, if the recipient has not got it.
+pub(crate) fn missed(
+    all: &[UndeliveredAlert],
+    recipient: &AlertSpec,
+    alert: &Alert,
+) -> Option<Alert> {
+    let firing = Alert { state: State::Firing(alert.gravity()?), ..alert.clone() };
+    let id = id(recipient, &firing);
+    serde_json::from_str(&all.iter().find(|entry| entry.id == id)?.alert).ok()
 }
 
 impl Redelivery {
@@ -86,7 +89,7 @@ impl Redelivery {
         all: &[UndeliveredAlert],
         recipients: &[&AlertSpec],
         duty: &Duty,
-        is_open: impl Fn(&str) -> bool,
+        truth: &Truth,
         now: u64,
     ) -> Vec<Task> {
         self.acted.retain(|number, _| all.iter().any(|it| it.number == *number));
@@ -103,15 +106,21 @@ impl Redelivery {
                 true => duty.me.as_ref() == Some(&entry.node),
                 false => duty.rank().is_some_and(|rank| turn % duty.able.len() == rank),
             };
-            if turn == 0 || !is_ours || self.acted.insert(entry.number, turn) == Some(turn) {
+            let alert = serde_json::from_str::<Alert>(&entry.alert);
+            let is_outdated = alert.as_ref().is_ok_and(|it| truth.about(it) == Verdict::Outdated);
+            let (is_due, turn) = match is_outdated {
+                true => (duty.is_sender(), usize::MAX),
+                false => (is_ours && turn > 0, turn),
+            };
+            if !is_due || self.acted.insert(entry.number, turn) == Some(turn) {
                 continue;
             }
             let is_edited = |at: &usize| name(recipients[*at], at + 1) == entry.recipient;
             let edited = (0..recipients.len()).find(is_edited).filter(|_| found.is_none());
-            let reason = match (found.or(edited), serde_json::from_str::<Alert>(&entry.alert)) {
+            let reason = match (found.or(edited), alert) {
                 (None, _) => "the recipient was replaced or removed",
                 (_, Err(_)) => "it cannot be read",
-                (_, Ok(alert)) if is_outdated(&alert, &is_open) => "a later alert has replaced it",
+                _ if is_outdated => "a later alert has replaced it",
                 _ if age > GIVEN_UP_AFTER => "it was tried for a day",
                 (Some(at), Ok(alert)) => {
                     let (id, alert) = (entry.id.clone(), Box::new(alert));
@@ -163,6 +172,8 @@ mod tests {
         assert!(entry[0].alert.len() <= UndeliveredAlert::BYTES_MAX);
         let (mut nodes, configured) =
             (["a", "b"].map(|name| (name, Redelivery::default())), spec(configured));
+        let open = is_open.then(|| (crate::marks::labels(&alert), Some(alert.clone())));
+        let truth = Truth { open: open.into_iter().collect(), has_quorum: true };
         let mut all = Vec::new();
         for second in (0..secs).step_by(5) {
             for (name, node) in &mut nodes {
@@ -171,7 +182,7 @@ mod tests {
                     able: vec!["a".into(), "b".into()],
                     ..Duty::default()
                 };
-                match node.due(&entry, &[&configured], &duty, |_| is_open, second * SECOND).pop() {
+                match node.due(&entry, &[&configured], &duty, &truth, second * SECOND).pop() {
                     Some(Task::Try(..)) => all.push(format!("{second} {name}")),
                     Some(Task::Drop { .. }) => {
                         return [all, vec![format!("{second} drop")]].concat();
@@ -189,11 +200,11 @@ mod tests {
         let (hook, mail) = ("webhook: http://a.test/", "mail: a@b");
         assert_eq!(tasks(hook, hook, true, 110), ["15 b", "45 a", "75 b", "105 a"]);
         assert_eq!(tasks(mail, mail, true, 110), ["15 b", "45 a", "105 b"]);
-        assert_eq!(tasks(hook, hook, false, 110), ["15 drop"]);
+        assert_eq!(tasks(hook, hook, false, 110), ["0 drop"]);
         assert_eq!(tasks(hook, mail, true, 110), ["15 drop"]);
         let with_token = "{webhook: 'http://a.test/', headers: {X-Token: new}}";
         assert_eq!(tasks(hook, with_token, true, 110), ["15 resend"]);
-        assert_eq!(tasks(hook, with_token, false, 110), ["15 drop"]);
+        assert_eq!(tasks(hook, with_token, false, 110), ["0 drop"]);
         let day = tasks(mail, mail, true, 100_000);
         assert!(day.len() < 40 && day[day.len() - 1].ends_with("drop"), "{day:?}");
     }

@@ -3,18 +3,20 @@
 use crate::Alert;
 use crate::delivery_test;
 use crate::duty::Duty;
-use crate::marks::Mark;
-use crate::queue::{Note, Queue};
-use crate::redelivery::{Redelivery, Task};
+use crate::marks::{COVERED, Mark};
+use crate::queue::{Note, Queue, SharedTruth};
+use crate::redelivery::{self, Redelivery, Task};
 use crate::spool::Spool;
 use crate::triggers::{Step, Watch};
+use crate::truth;
 use crm_api::{ApiError, Client, Reply, Request, Snapshot, StampedEvent};
 use crm_api::{alert_note, parse_alert_note};
 use crm_collections::SortedMap;
+use crm_core::model::Cluster;
 use crm_core::types::id::{Digest, NodeId};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Time between two checks when nothing happens. The daemon expects a report every 10 s.
@@ -37,7 +39,9 @@ pub fn serve(control: &Path) {
         spool: Spool::new(control.with_file_name("alerts")),
         is_resumed: false,
         config: String::new(),
+        cluster: None,
         queues: Vec::new(),
+        truth: SharedTruth::default(),
         redelivery: Redelivery::default(),
         configured_since: 0,
         tested: 0,
@@ -61,7 +65,9 @@ struct Service {
     is_resumed: bool,
     /// The configuration from which `queues` were made.
     config: String,
+    cluster: Option<Cluster>,
     queues: Vec<Queue>,
+    truth: SharedTruth,
     redelivery: Redelivery,
     configured_since: u64,
     /// The number of the last request for a test that was seen.
@@ -90,7 +96,6 @@ impl Service {
         let arrivals = self.listen()?;
         let mut watch = Watch::new(self.configured_since);
         let mut newest = self.read(&mut watch)?;
-        self.resume(&watch);
         let (mut config, mut repeated): (Option<Digest>, _) = (None, Instant::now());
         loop {
             let snapshot = Snapshot::ask(&mut self.connect()?)?;
@@ -112,7 +117,8 @@ impl Service {
                 }
             }
             std::thread::sleep(SOON);
-            match arrivals.recv_timeout(if watch.is_waiting() { Duration::ZERO } else { IDLE }) {
+            let is_busy = watch.is_waiting() || self.queues.iter().any(Queue::is_busy);
+            match arrivals.recv_timeout(if is_busy { Duration::ZERO } else { IDLE }) {
                 Ok(arrival) => self.take([arrival].into_iter(), &mut watch, &mut newest)?,
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return Err(ApiError::Closed),
@@ -122,7 +128,7 @@ impl Service {
 
     /// Returns whether anything was sent.
     fn check(
-        &self,
+        &mut self,
         watch: &mut Watch,
         snapshot: &Snapshot,
         newest: &mut Newest,
@@ -134,12 +140,18 @@ impl Service {
         }
         let wall = u64::try_from(snapshot.now.as_micros()).unwrap_or(u64::MAX);
         let now = snapshot.background.clock.unwrap_or(wall);
-        let steps = watch.check(snapshot, now);
+        let steps = watch.check(snapshot, self.cluster.as_ref(), now);
+        self.publish(watch);
+        self.resume();
         let has_sent = !steps.is_empty();
         for step in steps {
             self.send(step, watch, snapshot, now)?;
         }
         Ok(has_sent)
+    }
+
+    fn publish(&self, watch: &Watch) {
+        *self.truth.write().unwrap_or_else(PoisonError::into_inner) = watch.truth();
     }
 
     fn test_if_requested(&mut self, requested: u64, snapshot: &Snapshot) {
@@ -160,10 +172,8 @@ impl Service {
     fn redeliver(&mut self, watch: &Watch, snapshot: &Snapshot) -> Result<(), ApiError> {
         let recipients = Vec::from_iter(self.queues.iter().map(|queue| &queue.spec));
         let (all, now) = (&snapshot.background.undelivered_alerts, snapshot.background.clock);
-        let is_open = |key: &str| watch.marks.has_open_alert(key);
-        for task in
-            self.redelivery.due(all, &recipients, &Duty::of(snapshot), is_open, now.unwrap_or(0))
-        {
+        let (duty, truth) = (Duty::of(snapshot), watch.truth());
+        for task in self.redelivery.due(all, &recipients, &duty, &truth, now.unwrap_or(0)) {
             match task {
                 Task::Try(recipient, alert) => self.queues[recipient].redeliver(*alert),
                 Task::Resend { id, recipient, alert } => {
@@ -252,25 +262,22 @@ impl Service {
             let mut old = std::mem::take(&mut self.queues);
             for (spec, number) in crm_config::alerts(&text).into_iter().zip(1..) {
                 let kept = old.iter().position(|queue| queue.spec == spec).map(|at| old.remove(at));
-                let queue = kept.map_or_else(|| Queue::start(spec, number, write.clone()), Ok);
+                let start = || Queue::start(spec, number, write.clone(), self.truth.clone());
+                let queue = kept.map_or_else(start, Ok);
                 self.queues.push(queue.map_err(ApiError::Broken)?);
             }
-            self.config = text;
+            (self.cluster, self.config) = (crm_config::parse_for_core(&text).ok(), text);
         }
         Ok(!self.queues.is_empty())
     }
 
     /// Queues what the previous run of the service had noted and not delivered.
-    fn resume(&mut self, watch: &Watch) {
+    fn resume(&mut self) {
         if std::mem::replace(&mut self.is_resumed, true) {
             return;
         }
-        let is_open = |key: &str| watch.marks.has_open_alert(key);
         for queue in &self.queues {
-            self.spool
-                .take(&queue.spec, is_open)
-                .into_iter()
-                .for_each(|alert| self.put(queue, &alert));
+            self.spool.take(&queue.spec).iter().for_each(|alert| self.put(queue, alert));
         }
     }
 
@@ -288,10 +295,15 @@ impl Service {
             let (time, on) = (crm_api::rfc3339(snapshot.now), snapshot.status.node.clone());
             watch.marks.tell(&StampedEvent { number: now, time, on, event });
         }
-        if let Some(alert) = step.alert {
-            let alert = Alert { cluster: snapshot.status.cluster.clone(), ..alert };
-            let recipients = self.queues.iter().filter(|queue| alert.is_for(&queue.spec));
-            recipients.for_each(|queue| self.put(queue, &alert));
+        self.publish(watch);
+        let Some(alert) = step.alert else { return Ok(()) };
+        let alert = Alert { cluster: snapshot.status.cluster.clone(), ..alert };
+        let undelivered = &snapshot.background.undelivered_alerts;
+        for queue in self.queues.iter().filter(|queue| alert.is_for(&queue.spec)) {
+            match redelivery::missed(undelivered, &queue.spec, &alert) {
+                Some(missed) => self.put(queue, &truth::instead_of(&missed, alert.clone())),
+                None => self.put(queue, &alert),
+            }
         }
         Ok(())
     }
@@ -307,11 +319,9 @@ type Newest = SortedMap<Option<NodeId>, u64>;
 /// The step's marks as notes that fit into an event. Each one repeats the alert's description.
 fn notes(step: &Step) -> Vec<String> {
     let message = &step.message[..step.message.floor_char_boundary(MESSAGE_BYTES_MAX)];
-    let (head, marks): (Vec<String>, Vec<String>) = step
-        .marks
-        .iter()
-        .cloned()
-        .partition(|mark| matches!(Mark::parse(mark), Mark::Description(_)));
+    let (head, marks): (Vec<String>, Vec<String>) = step.marks.iter().cloned().partition(|mark| {
+        matches!(Mark::parse(mark), Mark::Description(_) | Mark::Notice(COVERED))
+    });
     let longest = marks.iter().map(|mark| mark.len() + 2).max().unwrap_or(1);
     let chunks = marks.chunks((MARKS_BYTES_MAX / longest).max(1));
     chunks.map(|marks| alert_note(message, &[head.as_slice(), marks].concat())).collect()

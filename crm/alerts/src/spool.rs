@@ -2,7 +2,7 @@
 //!
 //! The files lie beside the control socket and end with a reboot: another node has taken over by then.
 
-use crate::{Alert, redelivery};
+use crate::Alert;
 use crm_config::AlertSpec;
 use crm_core::types::digest::digest;
 use std::cell::Cell;
@@ -29,8 +29,8 @@ impl Spool {
         std::fs::write(&file, serde_json::to_vec(alert).ok()?).ok().map(|()| file)
     }
 
-    /// Removes the recipient's files, and returns the alerts in them that are still true.
-    pub(crate) fn take(&self, recipient: &AlertSpec, is_open: impl Fn(&str) -> bool) -> Vec<Alert> {
+    /// Removes the recipient's files, and returns the alerts in them.
+    pub(crate) fn take(&self, recipient: &AlertSpec) -> Vec<Alert> {
         let prefix = prefix(recipient);
         let files = std::fs::read_dir(&self.directory).into_iter().flatten().flatten();
         let files = files.filter(|file| file.file_name().to_string_lossy().starts_with(&prefix));
@@ -41,12 +41,7 @@ impl Spool {
             std::fs::remove_file(&file).ok()?;
             serde_json::from_slice(&bytes).ok()
         };
-        let mut alerts: Vec<Alert> = files.into_iter().filter_map(read).collect();
-        // Another node may have sent a later alert with the same key meanwhile.
-        let is_outdated = |last: &Alert| redelivery::is_outdated(last, &is_open);
-        let all = alerts.clone();
-        alerts.retain(|alert| !all.iter().rfind(|it| it.key == alert.key).is_some_and(is_outdated));
-        alerts
+        files.into_iter().filter_map(read).collect()
     }
 }
 

@@ -26,6 +26,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use ureq::config::{Config, ConfigBuilder};
+use ureq::http::uri::PathAndQuery;
 use ureq::http::{HeaderName, HeaderValue};
 use ureq::tls::{Certificate, TlsConfig};
 use ureq::typestate::AgentScope;
@@ -75,24 +76,8 @@ pub fn post_json(
     timeout: Duration,
 ) -> Result<(), String> {
     let url: Uri = url.parse().map_err(|_| INVALID_URL)?;
-    let (config, proxy) = (config(&url, true, timeout), proxy::from_environment(&url)?);
     let mut headers = headers.to_vec();
-    let agent = match proxy {
-        Some(proxy) if is_https(&url) && proxy.protocol() == ProxyProtocol::Http => {
-            proxy::tunnelling_agent(config.proxy(None).build(), &proxy)?
-        }
-        _ if is_https(&url) => {
-            let connector =
-                ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default());
-            let connector = connector.chain(ca_file::CaFileConnector::of_system()?);
-            Agent::with_parts(config.proxy(proxy).build(), connector, DefaultResolver::default())
-        }
-        Some(proxy) if proxy.protocol() == ProxyProtocol::Http => {
-            headers.extend(proxy::authorization(&proxy));
-            proxy::forwarding_agent(config.proxy(None).build(), &proxy)
-        }
-        _ => config.proxy(proxy).build().new_agent(),
-    };
+    let agent = hook_agent(&url, &mut headers, timeout)?;
     let mut request = agent.post(url);
     if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("content-type")) {
         request = request.content_type("application/json");
@@ -110,6 +95,48 @@ pub fn post_json(
         )),
         status => Err(format!("the server answered {status}")),
     }
+}
+
+/// Whether the server of a web hook answers at all. This does not name the hook, so it triggers nothing.
+pub fn reach(url: &str, timeout: Duration) -> Result<(), String> {
+    let mut parts = url.parse::<Uri>().map_err(|_| INVALID_URL)?.into_parts();
+    parts.path_and_query = Some(PathAndQuery::from_static("/"));
+    let root = Uri::from_parts(parts).map_err(|_| INVALID_URL)?;
+    match hook_agent(&root, &mut Vec::new(), timeout)?.options(root).call() {
+        Err(error @ (Error::Timeout(_) | Error::HostNotFound)) => Err(explain(error)),
+        Err(Error::Io(error)) if is_unreachable(&error) => Err(explain(error.into())),
+        _ => Ok(()),
+    }
+}
+
+fn is_unreachable(error: &std::io::Error) -> bool {
+    use std::io::ErrorKind::{HostUnreachable, NetworkUnreachable};
+    matches!(error.kind(), HostUnreachable | NetworkUnreachable)
+}
+
+/// Adds the headers that a proxy needs.
+fn hook_agent(
+    url: &Uri,
+    headers: &mut Vec<(String, String)>,
+    timeout: Duration,
+) -> Result<Agent, String> {
+    let (config, proxy) = (config(url, true, timeout), proxy::from_environment(url)?);
+    Ok(match proxy {
+        Some(proxy) if is_https(url) && proxy.protocol() == ProxyProtocol::Http => {
+            proxy::tunnelling_agent(config.proxy(None).build(), &proxy)?
+        }
+        _ if is_https(url) => {
+            let connector =
+                ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default());
+            let connector = connector.chain(ca_file::CaFileConnector::of_system()?);
+            Agent::with_parts(config.proxy(proxy).build(), connector, DefaultResolver::default())
+        }
+        Some(proxy) if proxy.protocol() == ProxyProtocol::Http => {
+            headers.extend(proxy::authorization(&proxy));
+            proxy::forwarding_agent(config.proxy(None).build(), &proxy)
+        }
+        _ => config.proxy(proxy).build().new_agent(),
+    })
 }
 
 fn is_https(url: &Uri) -> bool {

@@ -30,12 +30,23 @@ fn file(lab: &Laboratory) -> PathBuf {
     lab.directory.join("pages")
 }
 
+fn recipient(lab: &Laboratory) -> String {
+    let fields = "$(date +%s.%N)|$CRM_NODE|$CRM_ALERT_KIND|$CRM_ALERT_STATE|$CRM_ALERT_KEY|$CRM_ALERT_LASTED|$CRM_ALERT_TEXT";
+    format!("  - command: 'echo \"{fields}\" >> {}'\n", file(lab).display())
+}
+
 impl Pager {
     /// The `alerts:` section.
     #[must_use]
     pub fn yaml(lab: &Laboratory) -> String {
-        let fields = "$(date +%s.%N)|$CRM_NODE|$CRM_ALERT_KIND|$CRM_ALERT_STATE|$CRM_ALERT_KEY|$CRM_ALERT_LASTED|$CRM_ALERT_TEXT";
-        format!("alerts:\n  - command: 'echo \"{fields}\" >> {}'\n", file(lab).display())
+        format!("alerts:\n{}", recipient(lab))
+    }
+
+    /// The same with one recipient for each of these kinds.
+    #[must_use]
+    pub fn yaml_for(lab: &Laboratory, kinds: &[&str]) -> String {
+        let all = kinds.iter().map(|kind| format!("{}    on: [{kind}]\n", recipient(lab)));
+        format!("alerts:\n{}", String::from_iter(all))
     }
 
     /// All alerts so far, oldest first.

@@ -4,20 +4,24 @@
 //! Pure: it sends nothing. All times are microseconds of the history's clock, which no wall clock
 //! can step back.
 
+mod lost_nodes;
 mod next_steps;
 mod planned_moves;
+mod resolutions;
 
 use crate::alert::{Alert, State};
 use crate::conditions::{self, ALONE, QUORUM};
 use crate::duty::Duty;
 use crate::maintenance::Silences;
-use crate::marks::{self, Marks, NEXT, Open};
-use crate::notices::{Notice, Notices, length};
-use crm_api::formatting::{lasting, names};
-use crm_api::{Gravity, Interruption, RecordedState, Snapshot, StampedEvent, is_served, runs};
+use crate::marks::{self, COVERED, Marks, NEXT, Open};
+use crate::notices::{Notice, Notices};
+use crate::truth::Truth;
+use crm_api::formatting::names;
+use crm_api::{Interruption, RecordedState, Snapshot, StampedEvent, is_served, runs};
 use crm_collections::SortedMap;
 use crm_config::AlertKind;
-use crm_core::data::status::{Status, Warning};
+use crm_core::data::status::Status;
+use crm_core::model::Cluster;
 use crm_core::types::id::GroupId;
 use next_steps::NextSteps;
 use std::time::Duration;
@@ -27,14 +31,10 @@ const SECOND: u64 = 1_000_000;
 const OUTAGE_MIN: Duration = Duration::from_millis(1500);
 /// The same after a fault. Clients feel a fault such as a lost carrier up to a second longer.
 const FAULT_MIN: Duration = Duration::from_secs(1);
-/// How long a lost quorum, and any other risk, must last.
-const QUORUM_HOLD: u64 = 2 * SECOND;
+/// How long any other problem must last.
 const RISK_HOLD: u64 = 5 * SECOND;
-/// The same while the reachable nodes elect a coordinator. A coordinator whose daemon was replaced
-/// listens for two keepalives before it stands again.
-const ELECTION_HOLD: u64 = 20 * SECOND;
-/// How long a minority waits, because a majority would fence it or know better.
-const MINORITY_HOLD: u64 = 20 * SECOND;
+/// Whatever has waited for longer waits for an event, and not for time to pass.
+const HOLD_MAX: u64 = 40 * SECOND;
 /// How long each further node waits before it reports a risk that the sender does not see.
 const NEXT_NODE_HOLD: u64 = 10 * SECOND;
 /// How long a condition must be absent before it is resolved. Notices wait as long, to be merged.
@@ -51,6 +51,9 @@ const OLD: u64 = 600 * SECOND;
 const REPAIRED_PAUSE: u64 = 60 * SECOND;
 /// Up to this many alerts of one kind are sent separately.
 const SINGLE_MAX: usize = 5;
+
+/// The alert of each condition that this node sees.
+type Present = SortedMap<String, Alert>;
 
 /// A note for the history, and the alert that is sent once it is written.
 #[derive(Debug)]
@@ -72,10 +75,13 @@ pub(crate) struct Watch {
     notices: Notices,
     silences: Silences,
     next_steps: NextSteps,
+    present: Present,
     /// Since when each condition has been present without an alert, or absent without a resolution.
     changed: SortedMap<String, u64>,
     duty: Duty,
     calm_since: u64,
+    /// When a further node was last heard.
+    regained: u64,
     /// The time of the last check.
     now: u64,
     /// No recipients were configured before this time.
@@ -92,9 +98,11 @@ impl Watch {
             notices: Notices::new(),
             silences: Silences::default(),
             next_steps: NextSteps::default(),
+            present: Present::new(),
             changed: SortedMap::new(),
             duty: Duty::default(),
             calm_since: 0,
+            regained: 0,
             now: 0,
             configured_since,
             skipped: Vec::new(),
@@ -113,7 +121,7 @@ impl Watch {
 
     /// Whether something waits for time to pass.
     pub(crate) fn is_waiting(&self) -> bool {
-        let is_young = |since: u64| self.now.saturating_sub(since) < 2 * MINORITY_HOLD;
+        let is_young = |since: u64| self.now.saturating_sub(since) < HOLD_MAX;
         self.changed.values().any(|since| is_young(*since))
             || self.next_steps.since().any(is_young)
             || self.notices.pending.iter().any(|notice| is_young(notice.number))
@@ -141,10 +149,34 @@ impl Watch {
         by_key.into_values().cloned().collect()
     }
 
+    /// As of the last check, and with the marks since then.
+    pub(crate) fn truth(&self) -> Truth {
+        let mut open = SortedMap::new();
+        for (name, first) in self.marks.all_open() {
+            let present = self.present.get(name);
+            let present = present.map(|it| next_steps::present_form(name, first, it, self.now));
+            let known: &mut Option<Alert> = open.entry(marks::labels(&first.alert)).or_default();
+            match (known.as_mut(), present) {
+                (Some(merged), Some(further)) => merged.groups.extend(further.groups),
+                (None, present) => *known = present,
+                (Some(_), None) => {}
+            }
+        }
+        Truth { open, has_quorum: self.duty.quorum }
+    }
+
     /// The caller writes each step's note, and passes it to [`Watch::marks`].
-    pub(crate) fn check(&mut self, snapshot: &Snapshot, now: u64) -> Vec<Step> {
+    pub(crate) fn check(
+        &mut self,
+        snapshot: &Snapshot,
+        cluster: Option<&Cluster>,
+        now: u64,
+    ) -> Vec<Step> {
         self.now = now;
         let duty = Duty::of(snapshot);
+        if duty.heard > self.duty.heard {
+            self.regained = now;
+        }
         if duty != self.duty {
             (self.duty, self.calm_since) = (duty, now);
         }
@@ -158,18 +190,21 @@ impl Watch {
         let (marks, horizon) = (&self.marks, self.horizon());
         self.notices.pending.retain(|it| it.number > horizon && !marks.has_notice(&it.alert.key));
         let mut steps = Vec::from_iter(self.silenced(&snapshot.status));
-        let present = self.present(snapshot);
-        self.note_changes(&present, &snapshot.status);
-        self.next_steps.update(&present, &self.marks, now);
+        self.present = self.conditions(snapshot, cluster);
+        self.note_changes(&snapshot.status);
+        self.next_steps.update(&self.present, &self.marks, now);
         if now.saturating_sub(self.calm_since) < HANDOVER {
             return steps;
         }
-        steps.extend(self.openings(&present, &snapshot.status));
+        steps.extend(self.openings());
         let is_own = |name: &str, open: &Open| {
             self.resolves(name, open) && !self.silences.cover(open.alert.group.as_ref(), now)
         };
-        steps.extend(self.next_steps.repetitions(&present, &self.marks, is_own, now));
+        steps.extend(self.next_steps.repetitions(&self.present, &self.marks, is_own, now));
         steps.extend(self.resolutions(snapshot));
+        if self.duty.is_sender() && !self.duty.is_blind {
+            steps.extend(self.past_outages(snapshot));
+        }
         // Notices depend on the marks of `down` alerts, so they wait for the next check.
         if steps.is_empty() && self.duty.is_sender() {
             steps = self.due_notices();
@@ -228,10 +263,10 @@ impl Watch {
         outage.age(until) >= limit
     }
 
-    /// The conditions of the problem list, and outages that were over before it showed them.
-    fn present(&self, snapshot: &Snapshot) -> SortedMap<String, Alert> {
-        let (expected, problems): (Vec<_>, Vec<_>) =
+    fn conditions(&self, snapshot: &Snapshot, cluster: Option<&Cluster>) -> Present {
+        let (expected, mut problems): (Vec<_>, Vec<_>) =
             snapshot.problems().into_iter().partition(|problem| problem.in_maintenance);
+        self.explain(&mut problems, snapshot);
         // A maintenance raises no alert, and resolves none either.
         let mut present = conditions::present(snapshot, &expected);
         present.retain(|name, _| self.marks.open(name).is_some());
@@ -239,43 +274,36 @@ impl Watch {
         let down: Vec<GroupId> = present.keys().filter_map(|it| conditions::group_of(it)).collect();
 
         let states = self.notices.outages.states();
-        for group in snapshot.status.groups.iter().map(|group| &group.id) {
-            let name = conditions::down(group);
-            if let Some(alert) = present.get_mut(&name) {
-                // The problem itself says why a group that keeps running is not served.
-                let has_stopped = states.get(group) != Some(&RecordedState::Impaired);
-                if let Some(outage) = self.going_on(group).filter(|_| has_stopped) {
+        for group in &down {
+            let Some(alert) = present.get_mut(&conditions::down(group)) else { continue };
+            // The problem itself says why a group that keeps running is not served.
+            let has_stopped = states.get(group) != Some(&RecordedState::Impaired);
+            if let Some(outage) = self.going_on(group).filter(|_| has_stopped) {
+                if alert.lost_node.is_none() {
                     alert.text += &format!(". How it began: {}", outage.cause);
-                    alert.cause = match outage.cause.contains(&alert.cause) {
-                        true => outage.cause.clone(),
-                        false => format!("{}; {}", outage.cause, alert.cause),
-                    };
-                    alert.node = alert.node.take().or(outage.from.clone());
                 }
-                if alert.next.is_empty() {
-                    alert.next = format!("`crm why {group}`");
-                }
-            } else if self.marks.open(&name).is_none()
-                && let Some(past) = self.unreported(group).next()
-            {
-                let next = format!("`crm why {group}`");
-                let text = format!("{group} was down for {}: {}", length(&[past]), past.cause);
-                let alert = Alert {
-                    state: State::Firing(Gravity::Down),
-                    group: Some(group.clone()),
-                    groups: vec![group.clone()],
-                    node: past.from.clone(),
-                    code: Some("group-recovered".to_owned()),
-                    cause: past.cause.clone(),
-                    next,
-                    ..Alert::notice(AlertKind::Down, name.clone(), text, past.began)
+                alert.cause = match outage.cause.contains(&alert.cause) {
+                    true => outage.cause.clone(),
+                    false => format!("{}; {}", outage.cause, alert.cause),
                 };
-                present.insert(name, alert);
+                alert.node = alert.node.take().or(outage.from.clone());
+            }
+            if alert.next.is_empty() {
+                alert.next = format!("`crm why {group}`");
             }
         }
 
         if let Some(quorum) = present.get_mut(QUORUM).filter(|_| !down.is_empty()) {
             quorum.text += &format!(". Not known to be served: {}", names(&down, 8));
+        }
+        match self.duty.is_blind {
+            // That is all that this node knows.
+            true => present.retain(|name, _| name == QUORUM),
+            false => self.cover(&mut present, snapshot, cluster),
+        }
+        // The node that has just been heard may bring the quorum.
+        if self.now.saturating_sub(self.regained) < RISK_HOLD && self.marks.open(QUORUM).is_some() {
+            present.remove(QUORUM);
         }
         for alert in present.values_mut().filter(|alert| !alert.next.is_empty()) {
             alert.text.extend([NEXT, alert.next.as_str()]);
@@ -293,11 +321,19 @@ impl Watch {
         ended.is_some_and(|end| Duration::from_micros(self.now.saturating_sub(end)) < OUTAGE_MIN)
     }
 
-    fn note_changes(&mut self, present: &SortedMap<String, Alert>, status: &Status) {
-        let new = present.keys().filter(|name| self.marks.open(name).is_none());
-        let new = new.map(|name| marks::began(name));
+    /// Whether no open alert is as grave as this one, and reaches the same recipients.
+    fn is_news(&self, name: &str, alert: &Alert) -> bool {
+        self.marks.open(name).is_none_or(|open| {
+            let is_graver = name == QUORUM && alert.gravity() < open.alert.gravity();
+            is_graver || open.alert.is_covered && !alert.is_covered
+        })
+    }
+
+    fn note_changes(&mut self, status: &Status) {
+        let new = self.present.iter().filter(|(name, alert)| self.is_news(name, alert));
+        let new = new.map(|(name, _)| marks::began(name));
         let over = self.marks.all_open().filter(|(name, open)| {
-            !present.contains_key(*name) && self.is_over(name, open, status)
+            !self.present.contains_key(*name) && self.is_over(name, open, status)
         });
         let changes = new.chain(over.map(|(name, _)| marks::ended(name)));
         let since = |change: &String| self.changed.get(change).copied().unwrap_or(self.now);
@@ -333,16 +369,16 @@ impl Watch {
         [QUORUM, ALONE].contains(&name) || conditions::group_of(name).is_some()
     }
 
-    fn is_due(&self, name: &str, status: &Status) -> bool {
+    fn is_due(&self, name: &str, alert: &Alert) -> bool {
         let (change, duty) = (marks::began(name), &self.duty);
         let Some(rank) = duty.rank() else { return false };
         let takes_part =
             if Watch::is_shared(name) { self.duty.is_sender() } else { rank == 0 || duty.quorum };
-        let is_electing = status.warning_details.contains(&Warning::NoCoordinator);
         let hold = match conditions::group_of(name) {
-            _ if name == QUORUM && is_electing => ELECTION_HOLD,
-            _ if name == QUORUM => QUORUM_HOLD,
-            _ if duty.minority => MINORITY_HOLD,
+            // If the node returns before its alert is due, nothing covers this one.
+            _ if alert.is_covered && self.covers(alert.lost_node.as_ref(), self.now).is_none() => {
+                return false;
+            }
             Some(group) => match self.going_on(&group) {
                 _ if self.unreported(&group).next().is_some() => 0,
                 Some(outage) if self.deserves_alert(outage, self.now) => 0,
@@ -364,9 +400,10 @@ impl Watch {
         }
     }
 
-    fn openings(&self, present: &SortedMap<String, Alert>, status: &Status) -> Vec<Step> {
+    fn openings(&self) -> Vec<Step> {
+        let present = &self.present;
         let due = present.iter().filter(|(name, alert)| {
-            self.is_due(name, status) && !self.silences.cover(alert.group.as_ref(), self.now)
+            self.is_due(name, alert) && !self.silences.cover(alert.group.as_ref(), self.now)
         });
         let steps = together(due.map(|(_, alert)| alert.clone()).collect()).into_iter();
         let step = |(mut alert, names): (Alert, Vec<String>)| {
@@ -377,98 +414,15 @@ impl Watch {
                 alert.key = format!("{}+{}@{}", alert.key, names.len() - 1, self.now / SECOND);
             }
             let began = names.iter().flat_map(|name| {
-                let next = present.get(name).map_or("", |alert| &alert.next);
+                let next = present.get(name).map_or("", Alert::gist);
                 [marks::began(name), marks::next(name, next)]
             });
-            let marks = std::iter::once(marks::description(&alert)).chain(began).collect();
+            let covered = alert.is_covered.then(|| COVERED.to_owned());
+            let marks =
+                covered.into_iter().chain([marks::description(&alert)]).chain(began).collect();
             Step::sending(alert, marks)
         };
         steps.map(step).collect()
-    }
-
-    fn resolutions(&self, snapshot: &Snapshot) -> Vec<Step> {
-        let mut by_key: SortedMap<&str, Vec<(&String, &Open)>> = SortedMap::new();
-        for (name, open) in self.marks.all_open() {
-            by_key.entry(&open.alert.key).or_default().push((name, open));
-        }
-        let mut steps = Vec::new();
-        for (key, all) in by_key {
-            let is_due = |(name, open): &&(&String, &Open)| {
-                self.resolves(name, open) && self.has_lasted(&marks::ended(name), SETTLES)
-            };
-            let over: Vec<_> = all.iter().filter(is_due).collect();
-            let Some((name, open)) = over.first() else { continue };
-            let ended = over.iter().map(|(name, _)| marks::ended(name));
-            let marks = ended.chain([marks::description(&open.alert)]).collect();
-            steps.push(match all.len() - over.len() {
-                0 => Step::sending(self.resolution(name, open, snapshot), marks),
-                left => {
-                    let message = format!("none yet; {left} problems of the alert {key} remain");
-                    Step { message, marks, alert: None }
-                }
-            });
-        }
-        steps
-    }
-
-    fn resolution(&self, name: &str, open: &Open, snapshot: &Snapshot) -> Alert {
-        let first = &open.alert;
-        let absent_since = self.changed.get(&marks::ended(name)).copied().unwrap_or(self.now);
-        let open_for = Duration::from_micros(absent_since.saturating_sub(open.number));
-        let lasted = open_for + first.lasted.unwrap_or_default();
-        let gravity = first.gravity().unwrap_or(Gravity::Risk);
-        let headline = open.headline();
-        let mut alert = Alert {
-            kind: AlertKind::Repaired,
-            state: State::Resolved { kind: first.kind, gravity, since: first.at },
-            text: match name {
-                QUORUM => "there is a quorum again".to_owned(),
-                ALONE => "every group that runs has another node to go to again".to_owned(),
-                _ => match conditions::moved_to_unready_node(name, first, &snapshot.status) {
-                    Some(change) => format!("{change}, so this is no longer checked: {headline}"),
-                    None => format!("no longer true after {}: {headline}", lasting(lasted)),
-                },
-            },
-            groups: Vec::from_iter(first.group.clone()),
-            // Never in the future, or Alertmanager would keep the alert until then.
-            at: snapshot.now.min(first.at + open_for),
-            lasted: Some(lasted),
-            ..first.clone()
-        };
-        let Some(group) = conditions::group_of(name).filter(|_| first.group.is_some()) else {
-            return alert;
-        };
-        let later = self
-            .notices
-            .outages
-            .of(&group)
-            .filter(|past| !past.stopped && past.ended_number > Some(open.number));
-        let earlier = self.unreported(&group).filter(|past| past.ended_number <= Some(open.number));
-        let outages: Vec<&Interruption> = earlier.chain(later).collect();
-        let found = snapshot.status.groups.iter().find(|it| it.id == group);
-        let on =
-            found.filter(|it| is_served(it, &snapshot.status)).and_then(|it| it.owner.as_ref());
-        if !outages.is_empty() {
-            alert.lasted = Some(outages.iter().map(|past| past.lasted(past.began)).sum());
-        }
-        alert.text = match (on, outages.first()) {
-            (Some(on), Some(past)) => {
-                alert.cause.clone_from(&past.cause);
-                alert.outage =
-                    outages.iter().max_by_key(|past| past.lasted(past.began)).copied().cloned();
-                format!(
-                    "{group} is served by {on} again, after {} without service: {}",
-                    length(&outages),
-                    past.cause
-                )
-            }
-            (Some(on), None) => {
-                format!("{group} is served by {on} again, after {}", lasting(lasted))
-            }
-            (None, _) if found.is_some() => format!("{group} is stopped by an operator now"),
-            (None, _) => format!("{group} was removed from the configuration"),
-        };
-        alert
     }
 
     fn due_notices(&mut self) -> Vec<Step> {
@@ -477,19 +431,28 @@ impl Watch {
         let down =
             |it: &Notice| it.alert.group.as_ref().filter(|_| is_return(it)).map(conditions::down);
         // A group's return is reported with the resolution of its `down` alert.
-        let is_held = |it: &Notice| down(it).is_some_and(|name| self.marks.open(&name).is_some());
+        let is_covered = |it: &Notice| self.covers(it.alert.lost_node.as_ref(), it.number);
+        let is_held = |it: &Notice| {
+            down(it).is_some_and(|name| self.marks.open(&name).is_some())
+                || is_covered(it).is_none()
+        };
         let free = || self.notices.pending.iter().filter(|it| !is_held(it));
         let age = |it: &Notice| self.now.saturating_sub(it.number);
         if free().any(|it| age(it) < SETTLES) && free().all(|it| age(it) < GATHERS_MAX) {
             return Vec::new();
         }
-        let due: Vec<Notice> = free().cloned().collect();
+        let cover = |notice: &Notice| {
+            let alert =
+                Alert { is_covered: is_covered(notice) == Some(true), ..notice.alert.clone() };
+            Notice { alert, ..*notice }
+        };
+        let due: Vec<Notice> = free().map(cover).collect();
         let mut alerts = Vec::new();
         for notice in &due {
             let mut alert = notice.alert.clone();
-            let is_covered =
+            let is_resolved =
                 down(notice).is_some_and(|name| self.marks.ended(&name) > notice.number);
-            let is_outdated = is_covered
+            let is_outdated = is_resolved
                 && due.iter().any(|later| {
                     later.number > notice.number
                         && (later.alert.kind, &later.alert.group) == (alert.kind, &alert.group)
@@ -498,8 +461,8 @@ impl Watch {
             if let (AlertKind::Repaired, Some(group), false) =
                 (alert.kind, &alert.group, is_repetition)
             {
-                alert.state = State::Notice { has_resolution: is_covered };
-                let last = self.repaired.get(group).filter(|_| !is_covered);
+                alert.state = State::Notice { has_resolution: is_resolved };
+                let last = self.repaired.get(group).filter(|_| !is_resolved);
                 is_repetition =
                     last.is_some_and(|last| notice.number.saturating_sub(*last) < REPAIRED_PAUSE);
                 if !is_repetition {
@@ -525,7 +488,9 @@ const SKIPPED_MAX: usize = 200;
 fn together(alerts: Vec<Alert>) -> Vec<(Alert, Vec<String>)> {
     let mut all: Vec<(Alert, Vec<String>)> = Vec::new();
     let alike = |a: &Alert, b: &Alert| {
-        (a.kind, a.state) == (b.kind, b.state) && (a.kind == AlertKind::Down || a.code == b.code)
+        (a.kind, a.state.word(), a.gravity(), a.is_covered)
+            == (b.kind, b.state.word(), b.gravity(), b.is_covered)
+            && (a.kind == AlertKind::Down || a.code == b.code)
     };
     for alert in &alerts {
         let many = alerts.iter().filter(|other| alike(alert, other)).count() > SINGLE_MAX;

@@ -1,4 +1,4 @@
-//! Sends an open alert again when its next step has changed.
+//! Sends an open alert again when its next step has changed, or a lost node's groups have moved.
 
 use super::{SECOND, Step};
 use crate::alert::Alert;
@@ -21,9 +21,9 @@ impl NextSteps {
     pub(super) fn update(&mut self, present: &SortedMap<String, Alert>, marks: &Marks, now: u64) {
         let mut before = std::mem::take(&mut self.0);
         for (name, alert) in present {
-            if marks.open(name).is_some_and(|open| open.is_outdated_by(&alert.next)) {
-                let same = before.remove(name).filter(|(next, _)| *next == alert.next);
-                self.0.insert(name.clone(), same.unwrap_or_else(|| (alert.next.clone(), now)));
+            if marks.open(name).is_some_and(|open| open.is_outdated_by(alert.gist())) {
+                let same = before.remove(name).filter(|(next, _)| next == alert.gist());
+                self.0.insert(name.clone(), same.unwrap_or_else(|| (alert.gist().to_owned(), now)));
             }
         }
     }
@@ -43,17 +43,16 @@ impl NextSteps {
         let mut by_key: SortedMap<&str, Step> = SortedMap::new();
         for (name, (next, since)) in &self.0 {
             let (Some(open), Some(alert)) = (marks.open(name), present.get(name)) else { continue };
-            let is_urgent = alert.gravity() == Some(Gravity::Down) && !open.has_named(next);
+            let is_about_outage =
+                alert.gravity() == Some(Gravity::Down) || !alert.takeovers.is_empty();
+            let is_urgent = is_about_outage && !open.has_named(next);
             let hold = if is_urgent { OUTAGE_HOLD } else { LONG_HOLD };
             if !is_own(name, open) || now.saturating_sub(*since) < hold {
                 continue;
             }
 
-            let first = || Step::sending(repetition(open, alert, now), Vec::new());
+            let first = || Step::sending(present_form(name, open, alert, now), Vec::new());
             let step = by_key.entry(&open.alert.key).or_insert_with(first);
-            if let Some(merged) = step.alert.as_mut().filter(|_| !step.marks.is_empty()) {
-                merged.groups.extend(alert.group.clone());
-            }
             step.marks.push(marks::next(name, next));
         }
         by_key.into_values().collect()
@@ -61,10 +60,18 @@ impl NextSteps {
 }
 
 /// The present text, under the labels by which the recipients know the open alert.
-fn repetition(open: &Open, present: &Alert, now: u64) -> Alert {
+pub(super) fn present_form(name: &str, open: &Open, present: &Alert, now: u64) -> Alert {
     let first = &open.alert;
     let open_for = Duration::from_micros(now.saturating_sub(open.number));
+    let text = match first.key == name {
+        true => present.text.clone(),
+        false => format!("several alerts `{}` at once; one of them: {}", first.kind, present.text),
+    };
     Alert {
+        text,
+        at: first.at,
+        code: first.code.clone().or_else(|| present.code.clone()),
+        is_covered: first.is_covered,
         kind: first.kind,
         state: first.state,
         key: first.key.clone(),

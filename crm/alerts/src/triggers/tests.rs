@@ -1,7 +1,8 @@
 //! The services of three nodes on virtual time. They share one history and one status.
 
 use super::*;
-use crm_api::{Annotations, DeviceCheck, DownSince};
+use crate::truth::Verdict;
+use crm_api::{Annotations, DeviceCheck, DownSince, Gravity};
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::event::{EventData, GrantChange, MoveMotive};
 use crm_core::data::status::{FencingResult, GroupStatus, NodeState, NodeStatus};
@@ -13,6 +14,7 @@ struct Cluster {
     snapshot: Snapshot,
     /// What only beta sees.
     beta_devices: Vec<DeviceCheck>,
+    config: Option<crm_core::model::Cluster>,
     history: Vec<StampedEvent>,
     watches: [Watch; 3],
     now: u64,
@@ -48,6 +50,7 @@ impl Cluster {
         let mut cluster = Cluster {
             snapshot,
             beta_devices: Vec::new(),
+            config: None,
             history: Vec::new(),
             watches,
             now: 1000 * SECOND,
@@ -86,6 +89,33 @@ impl Cluster {
         );
     }
 
+    /// Gamma loses power, and devices can fence it within a few seconds.
+    fn loses_gamma(&mut self) {
+        let groups = self.snapshot.status.groups.iter().zip(1..);
+        let groups =
+            groups.map(|(it, n)| format!("  {}: {{resources: [vip: 192.0.2.{n}/24]}}\n", it.id));
+        let node = |n: usize| format!("  {}: {{links: [10.0.0.{}]}}\n", NODES[n], n + 1);
+        let device =
+            |id| format!("  {id}: {{agent: command, command: /bin/off {id}, timeout: 3s}}\n");
+        let (nodes, devices) = ([0, 1, 2].map(node).concat(), NODES.map(device).concat());
+        let groups = String::from_iter(groups);
+        let text = format!("cluster: shop\nnodes:\n{nodes}fencing:\n{devices}groups:\n{groups}");
+        self.config = Some(crm_config::parse_for_core(&text).unwrap());
+
+        self.snapshot.status.nodes[2].state = NodeState::Lost;
+        self.log("alpha", EventData::PeerCutOff { node: "gamma".into(), lasted: Span::secs(1) });
+    }
+
+    /// `KIND KEY` of all that a recipient with these kinds has got, without the key of a notice.
+    fn received(&self, on: &str) -> Vec<String> {
+        let recipient = &crm_config::alerts(&format!("alerts: [{{mail: a@b, on: [{on}]}}]"))[0];
+        let alerts = self.sent.iter().map(|(_, alert)| alert).filter(|it| it.is_for(recipient));
+        Vec::from_iter(alerts.map(|alert| match alert.state {
+            State::Notice { .. } => alert.kind.to_string(),
+            _ => format!("{} {}", alert.kind, alert.key),
+        }))
+    }
+
     fn restart_services(&mut self) {
         self.watches = NODES.map(|_| Watch::new(0));
         for watch in &mut self.watches {
@@ -104,7 +134,8 @@ impl Cluster {
                 snapshot
                     .devices
                     .extend(self.beta_devices.iter().filter(|_| node == "beta").cloned());
-                for Step { message, marks, alert } in self.watches[index].check(&snapshot, self.now)
+                for Step { message, marks, alert } in
+                    self.watches[index].check(&snapshot, self.config.as_ref(), self.now)
                 {
                     self.log(node, EventData::AlertSent { message, keys: marks });
                     self.sent.extend(alert.map(|alert| (node, alert)));
@@ -152,8 +183,9 @@ fn a_short_move_is_a_notice_and_an_outage_that_no_check_saw_is_still_reported() 
     assert_eq!(cluster.pass(5), ["alpha moved"]);
     cluster.log("alpha", EventData::PeerCutOff { node: "beta".into(), lasted: Span::secs(3) });
     cluster.runs(0, "gamma");
-    assert_eq!(cluster.pass(30), ["alpha down down/web", "alpha repaired down/web", "alpha moved"]);
-    assert_eq!(cluster.sent[2].1.lasted.map(|lasted| lasted.as_secs()), Some(3));
+    assert_eq!(cluster.pass(30), ["alpha repaired down/web", "alpha moved"]);
+    assert!(cluster.sent[1].1.is_past);
+    assert_eq!(cluster.sent[1].1.lasted.map(|lasted| lasted.as_secs()), Some(3));
 }
 
 #[test]
@@ -250,25 +282,97 @@ fn a_node_that_is_silent_then_off_then_joining_is_one_risk_and_a_lost_quorum_end
 }
 
 #[test]
-fn an_election_among_reachable_nodes_pages_only_if_it_lasts_or_a_node_falls_silent() {
-    let electing = || {
-        let mut cluster = Cluster::with(&[]);
+fn a_short_election_pages_nobody() {
+    let mut cluster = Cluster::with(&[]);
+    for (secs, expected) in [(4, &[][..]), (7, &["alpha quorum-lost quorum"])] {
         cluster.snapshot.status.quorum = false;
-        cluster.snapshot.status.warning_details = vec![Warning::NoCoordinator];
-        assert_eq!(cluster.pass(10), [""; 0]);
-        cluster
-    };
-    assert_eq!(electing().pass(15), ["alpha quorum-lost quorum"]);
+        assert_eq!(cluster.pass(secs), expected);
+        cluster.snapshot.status.quorum = true;
+        cluster.pass(5);
+    }
+}
 
-    let mut cluster = electing();
-    let nodes = vec!["gamma".into()];
-    cluster.snapshot.status.warning_details = vec![Warning::NodesUnreachable { nodes }];
-    assert_eq!(cluster.pass(1), ["alpha quorum-lost quorum"]);
+const ALL_KINDS: &str = "down, risk, moved, fenced, failed, no-other-node, quorum-lost, repaired";
 
-    let mut cluster = electing();
-    cluster.snapshot.status.quorum = true;
-    cluster.snapshot.status.warning_details.clear();
-    assert_eq!(cluster.pass(30), [""; 0]);
+#[test]
+fn a_power_cut_is_one_page_that_names_the_takeovers() {
+    let mut cluster = Cluster::with(&["db", "web"]);
+    cluster.loses_gamma();
+    cluster.pass(2);
+    cluster.snapshot.status.nodes[2].state = NodeState::Dead;
+    cluster.log("alpha", EventData::Fenced { node: "gamma".into(), was_off: true });
+    (0..2).for_each(|index| cluster.runs(index, "beta"));
+    cluster.pass(60);
+    cluster.snapshot.status.nodes[2].state = NodeState::Online;
+    cluster.pass(10);
+
+    assert_eq!(
+        cluster.received(ALL_KINDS),
+        ["risk node/gamma", "repaired down/db", "repaired down/web", "repaired node/gamma"]
+    );
+    let pager =
+        &crm_config::alerts("alerts: [{webhook: 'http://a.test/', format: alertmanager}]")[0];
+    assert_eq!(cluster.sent.iter().filter(|(_, alert)| alert.is_for(pager)).count(), 2);
+    let page = &cluster.sent[0].1;
+    assert!(
+        page.text.contains("web was down for up to 3 s, until beta took over"),
+        "{}",
+        page.text
+    );
+    assert_eq!(cluster.received("down"), ["repaired down/db", "repaired down/web"]);
+    assert_eq!(cluster.received("fenced, moved"), ["fenced", "moved", "moved"]);
+}
+
+#[test]
+fn a_takeover_that_is_overdue_pages_once_for_all_its_groups() {
+    let mut cluster = Cluster::with(&["db", "web"]);
+    cluster.loses_gamma();
+    cluster.pass(6);
+    assert_eq!(cluster.received("down, risk"), ["risk node/gamma"]);
+    cluster.restart_services();
+    cluster.pass(60);
+    assert_eq!(cluster.received("down, risk"), ["risk node/gamma", "down down/db"]);
+
+    // The page passes to the group that stays down.
+    cluster.runs(0, "beta");
+    cluster.pass(2);
+    assert!(cluster.received("down, risk").contains(&"down down/web".to_owned()));
+}
+
+#[test]
+fn the_outage_of_a_node_that_returns_before_its_page_is_reported_by_itself() {
+    let mut cluster = Cluster::with(&["db"]);
+    cluster.loses_gamma();
+    cluster.pass(3);
+    cluster.snapshot.status.nodes[2].state = NodeState::Online;
+    cluster.runs(0, "gamma");
+    cluster.pass(10);
+    assert_eq!(cluster.received("down, risk"), ["repaired down/db"]);
+}
+
+#[test]
+fn a_node_that_boots_without_contact_reports_only_that_and_only_while_it_is_true() {
+    let mut cluster = Cluster::with(&["db"]);
+    let before = cluster.snapshot.status.clone();
+    let status = &mut cluster.snapshot.status;
+    (status.quorum, status.complete) = (false, false);
+    status.nodes[1..].iter_mut().for_each(|node| node.state = NodeState::Unseen);
+    assert_eq!(cluster.pass(100), ["alpha quorum-lost quorum"]);
+    let page = cluster.sent[0].1.clone();
+    assert!(matches!(cluster.watches[0].truth().about(&page), Verdict::True(_)));
+    assert_eq!(page.gravity(), Some(Gravity::Down));
+
+    cluster.snapshot.status.nodes[1].state = NodeState::Joining;
+    cluster.pass(1);
+    assert_eq!(cluster.watches[0].truth().about(&page), Verdict::Unknown);
+    cluster.snapshot.status = before;
+    assert_eq!(cluster.pass(10), ["alpha repaired quorum"]);
+    assert_eq!(cluster.watches[0].truth().about(&page), Verdict::Outdated);
+
+    // An attempt that was under way arrives after the resolution.
+    let keys = vec![marks::Mark::Told(&page.key).to_string()];
+    cluster.log("beta", EventData::AlertSent { message: String::new(), keys });
+    assert_eq!(cluster.pass(10), ["alpha repaired quorum"]);
 }
 
 #[test]

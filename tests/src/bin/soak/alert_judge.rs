@@ -1,5 +1,5 @@
 //! Compares the alerts with the outages that a client saw. Each outage of more than 2 s must have
-//! exactly one `down` alert and one resolution with its length.
+//! exactly one resolution with its length, and before that one `down` alert unless it was over by then.
 
 use crate::cluster_config::GROUPS;
 use crm_api::{Client, Gravity, ProblemKind, Snapshot};
@@ -67,13 +67,15 @@ fn now() -> f64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }
 
-/// An open alert is sent again when its next step changes, but never twice with the same one.
+/// An open alert is sent again when its next step changes, or when a takeover is overdue.
 fn without_new_steps(pages: &mut Vec<&Page>) {
     let mut previous: Option<&Page> = None;
     pages.retain(|page| {
         let step = |page: &Page| page.text.rsplit_once("Next: ").map(|(_, step)| step.to_owned());
         let before = previous.replace(page).filter(|before| before.state == "firing");
-        !before.is_some_and(|before| page.state == "firing" && step(before) != step(page))
+        !before.is_some_and(|before| {
+            page.state == "firing" && (step(before) != step(page) || before.lasted < page.lasted)
+        })
     });
 }
 
@@ -191,9 +193,8 @@ impl AlertJudge {
         pages: &[&Page],
         tolerance: f64,
     ) -> Vec<String> {
-        let is_pair =
-            |pair: &[&Page]| matches!(pair, [a, b] if a.kind == "down" && b.state == "resolved");
-        if !pages.chunks(2).all(is_pair) {
+        let reports = || pages.split_inclusive(|page| page.state == "resolved");
+        if !reports().all(|it| matches!(it, [_, last] | [last] if last.state == "resolved")) {
             return vec![format!("alerts and resolutions do not alternate: {pages:#?}")];
         }
         let is_stopped = |gap: &Gap| {
@@ -202,8 +203,8 @@ impl AlertJudge {
         };
         let (figures, mut failures, mut rest) = (&mut self.figures, Vec::new(), gaps);
         let is_outage = |gap: &&Gap| gap.length() > OUTAGE;
-        for pair in pages.chunks(2) {
-            let (alert, resolution) = (pair[0], pair[1]);
+        for report in reports() {
+            let (alert, resolution) = (report[0], report[report.len() - 1]);
             figures.down_alerts += 1;
             let (own, later) = rest.split_at(rest.partition_point(|gap| gap.ended < resolution.at));
             rest = later;

@@ -72,7 +72,8 @@ pub(crate) fn configuration(
         "heartbeat: {keepalive: 500ms, warntime: 2500ms, deadtime: 5s, initdead: 15s}\n"
     };
     let web = programs.join("lab-web").display().to_string();
-    let alerts = if plan.alerts { Pager::yaml(lab) } else { String::new() };
+    // Only a recipient without `risk` gets an alert for each outage that a lost node has caused.
+    let alerts = if plan.alerts { Pager::yaml_for(lab, &["down", "risk"]) } else { String::new() };
     let mut text = format!(
         "cluster: soak\n{alerts}{}{heartbeat}{}groups:\n",
         lab.nodes_yaml(),

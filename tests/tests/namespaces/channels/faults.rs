@@ -1,9 +1,9 @@
 //! The faults, and the operator's repair of each.
 
-use super::judge::{Outage, wait_until_all_is_well};
+use super::judge::{Outage, Rest};
 use super::site::{LIMIT, Site};
-use crate::support::{TWO, wait_possible};
-use crm_tests::namespaces::{FenceMode, Pager};
+use crate::support::{TWO, wait_possible, wait_whole};
+use crm_tests::namespaces::{FenceMode, Laboratory, Pager};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fault {
@@ -15,6 +15,10 @@ pub(super) enum Fault {
     FrozenDisks,
     /// The owner loses power together with its fencing device.
     PulledPlug,
+    /// The owner loses power, and gets its address late at its next boot.
+    LateNetwork,
+    /// The same, but its switch port forwards late.
+    IsolatedBoot,
     /// A group fails on both nodes.
     DamagedData,
     /// No fault, and so no page.
@@ -22,26 +26,36 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 6] = [
+    pub(super) const ALL: [Fault; 8] = [
         Fault::DeadService,
         Fault::FailingCheck,
         Fault::FrozenDisks,
         Fault::PulledPlug,
+        Fault::LateNetwork,
+        Fault::IsolatedBoot,
         Fault::DamagedData,
         Fault::PlannedMove,
     ];
 
     /// Returns the figures.
     pub(super) fn run(self, site: &mut Site) -> String {
-        wait_until_all_is_well(site);
-        match self {
+        let rest = Rest::wait(site);
+        let figures = match self {
             Fault::DeadService => dead_service(site),
             Fault::FailingCheck => failing_check(site),
             Fault::FrozenDisks => frozen_disks(site),
             Fault::PulledPlug => pulled_plug(site),
             Fault::DamagedData => damaged_data(site),
+            Fault::LateNetwork => boot_without_contact(site, |lab, node, is_cut| {
+                let (verb, address) = (if is_cut { "del" } else { "add" }, lab.address(node, 0));
+                lab.node(node).script(&format!("ip address {verb} {address}/24 dev eth0"));
+            }),
+            Fault::IsolatedBoot => {
+                boot_without_contact(site, |lab, node, is_cut| lab.isolate(node, 0, is_cut))
+            }
             Fault::PlannedMove => planned_move(site),
-        }
+        };
+        format!("{figures}; {}", rest.judge(site))
     }
 }
 
@@ -91,8 +105,30 @@ fn pulled_plug(site: &mut Site) -> String {
     site.lab.node(other(owner)).crm(&["confirm-dead", owner, "--i-am-certain", owner]);
     let figures = outage.is_over(site);
     site.lab.set_fencing(FenceMode::Works);
-    site.boot(owner);
+    site.boot(owner, |_| {});
+    wait_whole(&site.lab);
     site.lab.node(other(owner)).run("crm", &["fence-drill", owner]);
+    figures
+}
+
+fn boot_without_contact(site: &mut Site, cut: fn(&Laboratory, &str, bool)) -> String {
+    let owner = site.owner("db");
+    let outage = Outage::begin(site, "db", &[other(owner)]);
+    site.lab.power_off(owner);
+    site.lab.wait_running("db", other(owner));
+    let figures = outage.is_recorded(site);
+    let key = format!("node/{owner}");
+    let is_open = |lab: &_| {
+        Pager::pages(lab).iter().rfind(|it| it.key == key).is_some_and(|it| it.state == "firing")
+    };
+    site.lab.wait("the loss is paged", LIMIT, is_open);
+
+    let failures = |lab: &Laboratory| lab.node(owner).log().matches("alert-failed").count();
+    let before = failures(&site.lab);
+    site.boot(owner, |lab| cut(lab, owner, true));
+    site.lab.wait("it fails to deliver an alert", LIMIT, |lab| failures(lab) > before);
+    cut(&site.lab, owner, false);
+    wait_whole(&site.lab);
     figures
 }
 

@@ -1,20 +1,37 @@
 //! Compares each channel with what the client sees.
 
-use super::site::{LIMIT, Site};
+use super::site::{GROUPS, LIMIT, Site};
 use crate::support::TWO;
+use crm_collections::SortedSet;
 use crm_tests::namespaces::{Page, Pager};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::ops::Range;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 const UNSERVED: Duration = Duration::from_secs(5);
 /// The detection of a fault, and the interval at which the daemon looks at its status.
 const TOLERANCE: Duration = Duration::from_secs(4);
+
+/// How far any node's record may be from the client's once all is well again.
+const RECORD_TOLERANCE: Duration = Duration::from_secs(5);
+
+/// The client waits this long for an answer, and asks again.
+const UNNOTICED: Duration = Duration::from_millis(600);
+
+/// The cluster at rest, before a fault.
+pub(super) struct Rest {
+    began: Instant,
+    pages: usize,
+    /// The time of each group's outages. Both nodes have the same.
+    records: [Duration; 3],
+}
 
 /// One outage of a group, as the nodes report it whose disks and power work.
 pub(super) struct Outage {
     group: &'static str,
     nodes: Vec<&'static str>,
     began: Instant,
+    pages_before: usize,
     /// Each node's figure before the outage.
     recorded_before: Vec<Duration>,
 }
@@ -27,16 +44,21 @@ fn expect(holds: bool, found: impl std::fmt::Debug) -> Verdict {
 
 /// Returns how long it took.
 fn wait(site: &Site, what: &str, judge: impl Fn() -> Verdict) -> Duration {
+    wait_at_most(site, LIMIT, what, judge)
+}
+
+fn wait_at_most(site: &Site, limit: Duration, what: &str, judge: impl Fn() -> Verdict) -> Duration {
     let began = Instant::now();
     while let Err(found) = judge() {
-        assert!(began.elapsed() < LIMIT, "{what}: {found}\n{}", site.lab.logs());
+        let pages = || Pager::pages(&site.lab);
+        assert!(began.elapsed() < limit, "{what}: {found}\n{:#?}\n{}", pages(), site.lab.logs());
         std::thread::sleep(Duration::from_millis(200));
     }
     began.elapsed()
 }
 
 /// Also waits until both nodes give the same account of the past.
-pub(super) fn wait_until_all_is_well(site: &Site) {
+fn wait_until_all_is_well(site: &Site) {
     wait(site, "all is well", || {
         for node in TWO {
             let problems = status(site, node)["problems"].take();
@@ -44,7 +66,7 @@ pub(super) fn wait_until_all_is_well(site: &Site) {
             expect(problems.as_array().is_some_and(|all| all.iter().all(is_note)), &problems)?;
             expect(get(site, node, "/health").0 == 200, "/health")?;
         }
-        for group in ["front", "app", "db"] {
+        for group in GROUPS {
             let [alpha, beta] = [0, 1].map(|index| recorded(site, TWO[index], group));
             expect(alpha.is_some() && alpha == beta, (group, alpha, beta))?;
         }
@@ -54,13 +76,59 @@ pub(super) fn wait_until_all_is_well(site: &Site) {
     });
 }
 
+impl Rest {
+    pub(super) fn wait(site: &Site) -> Rest {
+        wait_until_all_is_well(site);
+        let began = Instant::now();
+        let is_served = |group: &&str| site.last_answer(group) > Some(began);
+        wait(site, "all clients are served", || expect(GROUPS.iter().all(is_served), GROUPS));
+        let records = GROUPS.map(|group| recorded(site, TWO[0], group).expect("a record"));
+        Rest { began: Instant::now(), pages: Pager::pages(&site.lab).len(), records }
+    }
+
+    /// Waits for the next rest, at which no alert is open, and judges the fault in between. Returns
+    /// the figures.
+    pub(super) fn judge(&self, site: &Site) -> String {
+        Rest::wait(site);
+        let alerts = Pager::pages(&site.lab).split_off(self.pages);
+        let pages = alerts.iter().filter(|page| page.state == "firing").map(|page| &page.key);
+        let pages = SortedSet::from_iter(pages);
+        assert!(pages.len() <= 2, "one fault has opened more than two pages: {alerts:#?}");
+
+        for (group, before) in GROUPS.into_iter().zip(self.records) {
+            let (gaps, seen) =
+                (site.gaps(group, self.began), site.time_unserved(group, self.began));
+            let is_seen = |outage: &Range<Instant>| {
+                gaps.iter().any(|gap| gap.start < outage.end && outage.start < gap.end)
+                    || outage.end - outage.start < UNNOTICED
+            };
+            for node in TWO {
+                let time = recorded(site, node, group).expect("a record").saturating_sub(before);
+                let mut outages = outages(site, node, group).filter(|it| it.end > self.began);
+                let is_true =
+                    time.abs_diff(seen) <= RECORD_TOLERANCE && outages.all(|it| is_seen(&it));
+                let why = || site.lab.node(node).run("crm", &["why", group]).stdout;
+                assert!(is_true, "{node} has {time:?}, and the client {seen:?}:\n{}", why());
+            }
+        }
+        format!("{} alerts, pages {pages:?}", alerts.len())
+    }
+}
+
 impl Outage {
     pub(super) fn begin(site: &Site, group: &'static str, nodes: &[&'static str]) -> Outage {
         let began = Instant::now();
         wait(site, "the client is served", || expect(site.last_answer(group) > Some(began), group));
         let recorded_before =
             nodes.iter().map(|node| recorded(site, node, group).expect("a figure")).collect();
-        Outage { group, nodes: nodes.to_vec(), began: Instant::now(), recorded_before }
+        let pages_before = Pager::pages(&site.lab).len();
+        Outage {
+            group,
+            nodes: nodes.to_vec(),
+            began: Instant::now(),
+            pages_before,
+            recorded_before,
+        }
     }
 
     /// All channels report the outage, and at last the alert names this command.
@@ -72,7 +140,7 @@ impl Outage {
         let on_all = |judge: fn(&Outage, &Site, &str) -> Verdict| {
             self.nodes.iter().try_for_each(|node| judge(self, site, node))
         };
-        let late = wait(site, "every channel reports the outage", || {
+        let late = wait_at_most(site, site.patience, "every channel reports the outage", || {
             let page = self.last_page(site);
             expect(page.as_ref().is_some_and(|page| page.state == "firing"), page)?;
             on_all(|outage, site, node| outage.shows(site, node, false))
@@ -85,7 +153,11 @@ impl Outage {
             self.nodes.iter().try_for_each(|node| {
                 let problem = self.problem(site, node).unwrap_or_default();
                 let next = problem["next"].as_str().unwrap_or("none");
-                expect(text.ends_with(&format!("Next: {next}")), (&text, next))
+                // The groups of a lost node share a line, whose step names the first of them.
+                expect(
+                    text.contains(next.split(", after which").next().unwrap_or(next)),
+                    (&text, next),
+                )
             })
         });
     }
@@ -93,8 +165,10 @@ impl Outage {
     /// All channels report its end. Returns the figures.
     pub(super) fn is_over(&self, site: &Site) -> String {
         let repaired = Instant::now();
-        wait(site, "every channel reports the end", || {
-            expect(site.last_answer(self.group) > Some(repaired), "no answer")?;
+        wait(site, "the client is served", || {
+            expect(site.last_answer(self.group) > Some(repaired), ())
+        });
+        wait_at_most(site, site.patience, "every channel reports the end", || {
             let page = self.last_page(site);
             expect(page.as_ref().is_some_and(|page| page.state == "resolved"), page)?;
             self.nodes.iter().try_for_each(|node| self.shows(site, node, true))
@@ -165,14 +239,34 @@ impl Outage {
         self.problems(site, node).find(|problem| problem["gravity"] == "down")
     }
 
+    /// The outages that follow from one lost node share a page.
     fn last_page(&self, site: &Site) -> Option<Page> {
-        let key = format!("down/{}", self.group);
-        Pager::pages(&site.lab).into_iter().rfind(|page| page.key == key)
+        let pages = Pager::pages(&site.lab).split_off(self.pages_before);
+        let names_it = |page: &&Page| {
+            let shared = page.text.split_once("Down for this cause: ").map(|(_, rest)| rest);
+            page.key == format!("down/{}", self.group)
+                || shared
+                    .and_then(|it| it.split('.').next())
+                    .is_some_and(|it| it.contains(self.group))
+        };
+        let key = &pages.iter().rfind(names_it)?.key;
+        pages.iter().rfind(|page| page.key == *key).cloned()
     }
 }
 
 fn recorded(site: &Site, node: &str, group: &str) -> Option<Duration> {
     status(site, node)["availability"][group]["day"]["down_ms"].as_u64().map(Duration::from_millis)
+}
+
+/// The finished outages on the node's page.
+fn outages(site: &Site, node: &str, group: &str) -> impl Iterator<Item = Range<Instant>> {
+    let page = json(&get(site, node, "/dashboard.json").1);
+    let lane = items(&page["timeline"]).find(|lane| lane["group"] == group).expect("a lane");
+    let (now, wall) = (Instant::now(), UNIX_EPOCH.elapsed().expect("the time"));
+    let at = move |millis: &Value| {
+        Some(now - wall.saturating_sub(Duration::from_millis(millis.as_u64()?)))
+    };
+    items(&lane["outages"]).filter_map(move |it| Some(at(&it["began"])?..at(&it["ended"])?))
 }
 
 fn status(site: &Site, node: &str) -> Value {

@@ -1,13 +1,15 @@
 //! A pair with three groups, each with a client. Both nodes run `crm web` and the alert service.
 
-use crate::support::{TWO, patient, wait_whole, with_device};
+use crate::support::{TWO, patient, with_device};
 use crm_collections::SortedMap;
 use crm_tests::namespaces::{Disk, Laboratory, Options, Pager, Probe};
 use crm_tests::prometheus::start_web;
+use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
 pub(super) const LIMIT: Duration = Duration::from_secs(90);
+pub(super) const GROUPS: [&str; 3] = ["front", "app", "db"];
 const SERVER: &str = env!("CARGO_BIN_EXE_lab-web");
 const CLIENTS: [(&str, &str); 3] =
     [("front", "10.77.0.100:80"), ("app", "10.77.0.101:81"), ("db", "10.77.0.102:82")];
@@ -34,12 +36,14 @@ pub(super) struct Site {
     clients: SortedMap<&'static str, Probe>,
     pub(super) lab: Laboratory,
     pager: Pager,
+    /// How late a channel may be.
+    pub(super) patience: Duration,
     /// The real disks of the nodes' state directories.
     pub(super) disks: SortedMap<&'static str, Disk>,
 }
 
 impl Site {
-    pub(super) fn start() -> Site {
+    pub(super) fn start(patience: Duration) -> Site {
         let mut lab = Laboratory::new(Options::new(TWO, 1));
         let mut disks = SortedMap::new();
         for name in TWO {
@@ -52,23 +56,24 @@ impl Site {
         }
         lab.found(&configuration(&lab));
 
-        let (period, patience) = (Duration::from_millis(100), Duration::from_millis(500));
+        let (period, timeout) = (Duration::from_millis(100), Duration::from_millis(500));
         let client = |(group, address): (&'static str, &str)| {
             let address = address.parse().expect("an address");
-            (group, Probe::patient(lab.client_process(), address, period, patience))
+            (group, Probe::patient(lab.client_process(), address, period, timeout))
         };
         let clients = CLIENTS.map(client).into();
-        let mut site = Site { clients, lab, pager: Pager::default(), disks };
+        let mut site = Site { clients, lab, pager: Pager::default(), patience, disks };
         TWO.iter().for_each(|name| site.start_services(name));
         site
     }
 
-    pub(super) fn boot(&mut self, name: &str) {
+    /// `prepare` comes between the power and the daemon.
+    pub(super) fn boot(&mut self, name: &str, prepare: impl FnOnce(&Laboratory)) {
         self.lab.power_on(name);
+        prepare(&self.lab);
         mount_state(&self.lab, name, &self.disks[name]);
         self.lab.node_mut(name).start_daemon(&[]);
         self.start_services(name);
-        wait_whole(&self.lab);
     }
 
     pub(super) fn owner(&self, group: &str) -> &'static str {
@@ -82,20 +87,22 @@ impl Site {
         answers.rfind(|answer| answer.from.is_some()).map(|answer| answer.done)
     }
 
-    /// The time since `since` in which the client went without an answer.
-    pub(super) fn time_unserved(&self, group: &str, since: Instant) -> Duration {
-        let (mut total, mut last, mut has_missed) = (Duration::ZERO, since, false);
+    /// The periods since `since` in which the client went without an answer.
+    pub(super) fn gaps(&self, group: &str, since: Instant) -> Vec<Range<Instant>> {
+        let (mut gaps, mut last, mut has_missed) = (Vec::new(), since, false);
         for answer in self.clients[group].answers().iter().filter(|answer| answer.done > since) {
             if answer.from.is_none() {
                 has_missed = true;
                 continue;
             }
-            if std::mem::take(&mut has_missed) {
-                total += answer.done - last;
-            }
+            gaps.extend(std::mem::take(&mut has_missed).then_some(last..answer.done));
             last = answer.done;
         }
-        total
+        gaps
+    }
+
+    pub(super) fn time_unserved(&self, group: &str, since: Instant) -> Duration {
+        self.gaps(group, since).iter().map(|gap| gap.end - gap.start).sum()
     }
 
     fn start_services(&mut self, name: &str) {
@@ -135,7 +142,8 @@ services:
     {{agent: process, kind: everywhere, command: /bin/sh {}, ready_tcp: "127.0.0.1:80"}}
 {}"#,
         script.display(),
-        Pager::yaml(lab)
+        // The recipient stands beside the clients.
+        Pager::yaml(lab).replace("'echo", "'ping -c 1 -W 1 10.77.0.250 && echo")
     );
     patient(&with_device(lab, &groups))
 }
