@@ -3,7 +3,7 @@
 
 const REFRESH_MS = 2000;
 const GROUPS_SHOWN = 30;
-const OUTAGES_LISTED = 5;
+const OUTAGES_LISTED = 200;
 const HOUR = 3600e3;
 const PERIODS = [24 * HOUR, 7 * 24 * HOUR, 30 * 24 * HOUR];
 const TONES = ["bad", "warn", "active", "good", "idle"];
@@ -25,16 +25,19 @@ function make(selector, ...children) {
   return element;
 }
 
-// Keeps the children that have not changed, and with them the reader's selection.
-function fill(id, children) {
-  const parent = byId(id);
+// Changes only the nodes that differ, and so keeps the reader's selection.
+function patch(parent, children) {
   children.forEach((child, at) => {
-    const old = parent.children[at];
+    const old = parent.childNodes[at];
     if (!old) parent.append(child);
-    else if (!old.isEqualNode(child)) old.replaceWith(child);
+    else if (old.isEqualNode(child)) return;
+    else if (old.cloneNode().isEqualNode(child.cloneNode())) patch(old, [...child.childNodes]);
+    else old.replaceWith(child);
   });
-  while (parent.children.length > children.length) parent.lastElementChild.remove();
+  while (parent.childNodes.length > children.length) parent.lastChild.remove();
 }
+
+const fill = (id, children) => patch(byId(id), children);
 
 function fillOrHide(id, children) {
   fill(id, children);
@@ -44,8 +47,8 @@ function fillOrHide(id, children) {
 const small = (text) => text && make("small", text);
 const pill = (tone, label) => make("span.pill." + tone, label);
 const orEmpty = (items, text) => (items.length ? items : [make("li.empty", text)]);
-// What stands between backticks is a command to type.
-const sentence = (text) => text.split("`").map((part, at) => (at % 2 ? make("code", part) : part));
+// Only for crm's own advice, in which backticks enclose a command. All other text may quote a program.
+const advice = (text) => text.split(/`([^`]+)`/).map((part, at) => (at % 2 ? make("code", part) : part));
 
 function matches(filterId, texts) {
   const text = texts.join(" ").toLowerCase();
@@ -62,13 +65,6 @@ function clock(moment) {
   return (isToday ? "" : DAY_FORMAT.format(date) + " ") + TIME_FORMAT.format(date);
 }
 
-function lasting(ms) {
-  if (ms < 10e3 && ms % 1e3) return (Math.max(ms, 0) / 1e3).toFixed(1) + " s";
-  if (ms < 120e3) return Math.floor(ms / 1e3) + " s";
-  if (ms < 2 * HOUR) return Math.floor(ms / 60e3) + " min";
-  return ms < 48 * HOUR ? Math.floor(ms / HOUR) + " h" : Math.floor(ms / 24 / HOUR) + " days";
-}
-
 function drawVerdict({ tone, label, detail }) {
   byId("banner").className = tone;
   fill("verdict", [make("h1", label), make("p", detail)]);
@@ -76,16 +72,20 @@ function drawVerdict({ tone, label, detail }) {
 }
 
 function problem(one) {
-  const since = one.since && `since ${clock(one.since)} (${lasting(one.lasts_secs * 1e3)})`;
-  const why = [one.why, one.awaits].filter(Boolean).join("; ");
+  const since = one.since && `since ${clock(one.since)} (${one.lasts})`;
+  const began = one.details?.began ? `at ${clock(one.details.began)}, ` : "";
+  const why = began + [one.why, one.awaits].filter(Boolean).join("; ");
   const tone = GRAVITY_TONES[one.gravity];
-  return make("li." + tone, pill(tone, one.gravity.toUpperCase()), make("div",
+  return make(`li.${tone}${one.follows_from ? ".follows" : ""}`, pill(tone, one.gravity.toUpperCase()), make("div",
     make("div.title", make("b", one.what), small(since)),
-    why && make("p", ...sentence(why)),
-    one.next && make("p", make("b", "Next: "), ...sentence(one.next))));
+    make("p", why),
+    one.next && make("p", make("b", "Next: "), ...advice(one.next))));
 }
 
 const dotted = (tag) => ({ tone, label, detail }) => make(`${tag}.dot.${tone}`, label, " ", small(detail));
+
+// What proves a standby ready is only in its cell's title.
+const isPlain = (label) => label === "ready";
 
 function gridRow(row) {
   const heading = make("th",
@@ -95,7 +95,7 @@ function gridRow(row) {
     small(row.state?.detail));
   heading.scope = "row";
   const cells = row.cells.map(({ tone, label, detail }, at) => {
-    const cell = make("td", make("div.cell." + tone, label, small(detail)));
+    const cell = make("td", make("div.cell." + tone, label, !isPlain(label) && small(detail)));
     cell.dataset.node = state.columns[at];
     cell.title = detail;
     return cell;
@@ -125,9 +125,14 @@ function card(one) {
     small(one.state?.detail), ...one.lines.map(dotted("div")));
 }
 
-function outageLength(outage) {
-  const length = lasting((outage.ended ?? state.now) - outage.began);
-  return outage.ended === null ? length + " so far" : (outage.at_most ? "about " : "") + length;
+function drawOutages(outages) {
+  const length = (one) => (one.tone === "idle" ? 0 : (one.ended ?? state.now) - one.began);
+  outages.sort(chosen("order") ? (a, b) => length(b) - length(a) : (a, b) => b.began - a.began);
+  const line = (one) => make("li", make("time", clock(one.began), one.ended && " – " + clock(one.ended)),
+    pill(one.tone, one.length), make("b", one.group), make("span", one.account));
+  const rest = outages.splice(OUTAGES_LISTED).length;
+  const more = rest ? [make("li.empty", `${rest} more are not listed; filter the groups.`)] : [];
+  fill("outages", orEmpty([...outages.map(line), ...more], "No outage is recorded in this period."));
 }
 
 function drawTimeline(groups) {
@@ -149,7 +154,7 @@ function drawTimeline(groups) {
   const rows = groups.flatMap(({ name }) => {
     const lane = lanes.get(name);
     const bars = lane.outages.filter(isInPeriod).map((one) =>
-      segment(one.tone, one.began, one.ended ?? state.now, `${clock(one.began)}, ${outageLength(one)}: ${one.cause}`));
+      segment(one.tone, one.began, one.ended ?? state.now, `${clock(one.began)}, ${one.length}: ${one.account}`));
     const served = lane.known_since < state.now && segment("good", lane.known_since, state.now, "");
     const figure = lane.availability[period];
     const text = figure === null ? "no data" : figure.toFixed(3) + " %";
@@ -161,9 +166,7 @@ function drawTimeline(groups) {
 
   const outages = state.timeline.filter((lane) => matches("group-filter", [lane.group]) || groups.some((row) => row.name === lane.group))
     .flatMap((lane) => lane.outages.filter(isInPeriod).map((one) => ({ ...one, group: lane.group })));
-  const newest = outages.sort((a, b) => b.began - a.began).slice(0, OUTAGES_LISTED);
-  fill("outages", orEmpty(newest.map((one) => make("li", make("time", clock(one.began)),
-    pill(one.tone, outageLength(one)), make("b", one.group), make("span", ...sentence(one.cause)))), "No outage is recorded in this period."));
+  drawOutages(outages);
 }
 
 function drawEvents() {
@@ -171,8 +174,11 @@ function drawEvents() {
   const found = state.events.filter((one) => SEVERITIES.indexOf(one.severity) >= least
     && matches("event-filter", [one.node, one.group, one.kind, one.text]));
   const line = (one) => make("li", make("time", clock(one.at)), pill(SEVERITY_TONES[one.severity], one.severity),
-    make("span", one.node), make("span", ...sentence(one.text)));
-  fill("events", orEmpty(found.map(line), "No such event in the last day."));
+    make("span", one.node), make("span", one.text));
+  const isFull = (severity) => state.events.filter((one) => one.severity === severity).length >= state.events_max;
+  const limit = `Only the newest ${state.events_max} events of each severity are kept here; \`crm events\` has all.`;
+  const note = SEVERITIES.slice(least).some(isFull) ? [make("li.empty", ...advice(limit))] : [];
+  fill("events", orEmpty([...found.map(line), ...note], "No such event in the last day."));
 }
 
 function draw() {
@@ -194,15 +200,25 @@ function draw() {
   drawEvents();
 }
 
+// Throws an error in plain words.
+async function fetchState() {
+  // The page's own URL may contain a login, which fetch() would refuse.
+  const url = new URL("dashboard.json", location.origin + location.pathname);
+  const answer = await fetch(url, { signal: AbortSignal.timeout(8000) }).catch(() => {
+    throw new Error("crm web does not answer. It or its node may be stopped, the network may be down, " +
+      "or its certificate is not trusted. Try the page of another node.");
+  });
+  if (answer.status === 401) throw new Error("the login was refused. Reload the page to log in again.");
+  const body = await answer.json().catch(() => {
+    throw new Error(`the answer (HTTP ${answer.status}) is incomplete, or does not come from crm web.`);
+  });
+  if (!answer.ok) throw new Error(body.error);
+  return body;
+}
+
 async function refresh() {
   try {
-    // The page's own URL may contain a login, which fetch() would refuse.
-    const url = new URL("dashboard.json", location.origin + location.pathname);
-    const answer = await fetch(url, { signal: AbortSignal.timeout(8000) });
-    if (answer.status === 401) throw new Error("the login was refused. Reload the page to log in again.");
-    const body = await answer.json();
-    if (!answer.ok) throw new Error(body.error);
-    state = body;
+    state = await fetchState();
     draw();
     drawVerdict(state.verdict);
     document.body.className = "";

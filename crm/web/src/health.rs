@@ -4,10 +4,10 @@
 //! clients to the right one. With `?anywhere` any node will do. `/health/SERVICE/ROLE` asks whether this node has that role.
 
 use crate::http::Response;
-use crm_api::{Gravity, Snapshot, is_served, runs};
+use crm_api::formatting::names;
+use crm_api::{Gravity, Snapshot, by_cause, is_served, runs};
 use crm_core::data::replication::{PRIMARY, STANDBY};
-use crm_core::data::status::Status;
-use crm_core::data::status::Warning;
+use crm_core::data::status::{NodeState, Status, Warning};
 use crm_core::placement::is_exclusive;
 use crm_core::types::id::NodeId;
 
@@ -33,14 +33,22 @@ pub(crate) fn answer(rest: &str, query: &str, snapshot: &Snapshot) -> Response {
     let owner = group.owner.as_ref();
     let is_served = is_served(group, status);
     let here = owner.is_some() && owner == status.node.as_ref();
-    let place = owner.map_or("nowhere".to_owned(), |node| format!("on {node}"));
-    let code = if is_served && (here || query == "anywhere") { 200 } else { 503 };
-    let state = match (is_served, runs(group, status)) {
-        (true, _) => "runs",
-        (false, true) => "is not served",
-        (false, false) => "does not run",
+    let is_anywhere = query.split('&').any(|parameter| match parameter.split_once('=') {
+        Some((name, value)) => name == "anywhere" && !["0", "false", "no"].contains(&value),
+        None => parameter == "anywhere",
+    });
+    let code = if is_served && (here || is_anywhere) { 200 } else { 503 };
+    let state = match status.nodes.iter().find(|node| Some(&node.id) == owner) {
+        None if status.complete => "runs on no node".to_owned(),
+        None => "is not known to run on any node".to_owned(),
+        Some(node) if is_served => format!("runs on {}", node.id),
+        Some(node) if runs(group, status) => format!("is not served on {}", node.id),
+        Some(node) if matches!(node.state, NodeState::Lost | NodeState::Unseen) => {
+            format!("last ran on {}, which is silent", node.id)
+        }
+        Some(node) => format!("does not run on {}", node.id),
     };
-    Response::text(code, format!("{name} {state} {place}\n"))
+    Response::text(code, format!("{name} {state}\n"))
 }
 
 /// A node has a role exactly while a group that follows that role may run there.
@@ -73,9 +81,28 @@ fn role(status: &Status, name: &str, wanted: &str) -> Response {
 }
 
 fn cluster(snapshot: &Snapshot) -> Response {
-    match snapshot.problems().iter().find(|problem| problem.gravity == Gravity::Down) {
-        Some(problem) => Response::text(503, format!("{}\n", problem.line(None))),
-        None => Response::text(200, "all groups are served\n"),
+    let (status, mut problems) = (&snapshot.status, by_cause(&snapshot.problems()));
+    problems.retain(|problem| problem.gravity == Gravity::Down);
+    if !problems.is_empty() {
+        return Response::text(
+            503,
+            String::from_iter(problems.iter().map(|it| it.line(None) + "\n")),
+        );
+    }
+
+    let unserved = status.groups.iter().filter(|group| !is_served(group, status));
+    let (stopped, unknown): (Vec<_>, Vec<_>) =
+        unserved.partition(|group| group.stopped_by_operator || status.cluster_stopped);
+    let mut parts = Vec::new();
+    for (what, groups) in [("stopped by an operator", stopped), ("not known to be served", unknown)]
+    {
+        let ids = Vec::from_iter(groups.iter().map(|group| &group.id));
+        parts.extend((!ids.is_empty()).then(|| format!("; {what}: {}", names(&ids, 8))));
+    }
+    match parts.concat() {
+        _ if status.groups.is_empty() => Response::text(200, "there are no groups\n"),
+        rest if rest.is_empty() => Response::text(200, "all groups are served\n"),
+        rest => Response::text(200, format!("no group is known to have failed{rest}\n")),
     }
 }
 
@@ -153,6 +180,19 @@ mod tests {
         assert_eq!(code(&snapshot, "y", ""), 404);
         snapshot.status.node = Some("alpha".into());
         assert_eq!((code(&snapshot, "/web", ""), code(&snapshot, "/web", "anywhere")), (503, 200));
+        let codes =
+            ["anywhere=1", "a=b&anywhere", "anywhere=0"].map(|it| code(&snapshot, "/web", it));
+        assert_eq!(codes, [200, 200, 503]);
+
+        let mut stopped = snapshot.clone();
+        stopped.status.cluster_stopped = true;
+        stopped.status.groups[0] = GroupStatus::new("web".into());
+        let all = answer("", "", &stopped);
+        assert!(
+            all.status == 200 && all.body.ends_with("stopped by an operator: web\n"),
+            "{all:?}"
+        );
+
         // The last report of a silent node may be outdated.
         snapshot.status.nodes[0].state = NodeState::Lost;
         assert_eq!((code(&snapshot, "/web", "anywhere"), code(&snapshot, "", "")), (503, 503));

@@ -2,6 +2,7 @@
 
 use crate::access::{Access, Login, Policy};
 use crate::clients::{Client, Clients};
+use crate::refused_logins::RefusedLogins;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use hyper::server::conn::http1;
@@ -10,6 +11,7 @@ use hyper::{Method, Request};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::future::ready;
 use std::io::{self, Write};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -23,6 +25,8 @@ use tokio_rustls::TlsAcceptor;
 const THREADS_MAX: usize = 32;
 /// How many of them may be other than health checks.
 const OTHERS_MAX: usize = 4;
+/// Connections that wait to be accepted. Beyond that, a health check would wait a second for TCP.
+const BACKLOG: i32 = 1024;
 /// The longest request, with all its headers.
 const REQUEST_BYTES_MAX: usize = 16 * 1024;
 /// How long a client may take for its TLS handshake, and then to send its request.
@@ -69,11 +73,14 @@ struct Server {
     others: Arc<Semaphore>,
     /// One password is checked at a time, so that failed logins cannot occupy every processor.
     password_checks: Arc<Semaphore>,
+    refused_logins: RefusedLogins,
+    log: fn(&str),
 }
 
 struct Connection {
     server: Arc<Server>,
     client: Client,
+    address: IpAddr,
     /// The policy in force when the client connected.
     policy: Arc<Policy>,
 }
@@ -82,28 +89,34 @@ struct Connection {
 pub(crate) fn serve(
     listener: std::net::TcpListener,
     access: Access,
+    log: fn(&str),
     route: impl Fn(&str) -> Response + Send + Sync + 'static,
 ) -> io::Result<()> {
     listener.set_nonblocking(true)?;
+    socket2::SockRef::from(&listener).listen(BACKLOG)?;
     let clients = Arc::new(Clients::default());
     let server = Arc::new(Server {
         route: Box::new(route),
         access,
         others: Arc::new(Semaphore::new(OTHERS_MAX)),
         password_checks: Arc::new(Semaphore::new(1)),
+        refused_logins: RefusedLogins::default(),
+        log,
     });
 
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.max_blocking_threads(THREADS_MAX).enable_all().build()?.block_on(async {
         let listener = TcpListener::from_std(listener)?;
         loop {
-            match listener.accept().await.map(|(stream, _)| (stream, clients.admit())) {
-                Ok((stream, Some(client))) => {
+            match listener.accept().await.map(|(stream, from)| (stream, from.ip(), clients.admit()))
+            {
+                Ok((stream, address, Some(client))) => {
                     let (server, policy) = (server.clone(), server.access.policy());
-                    tokio::spawn(Arc::new(Connection { server, client, policy }).run(stream));
+                    let connection = Connection { server, client, address, policy };
+                    tokio::spawn(Arc::new(connection).run(stream));
                 }
-                Ok((_, None)) if server.access.has_tls() => {}
-                Ok((stream, None)) => drop(stream.into_std().map(|mut it| it.write(BUSY))),
+                Ok((_, _, None)) if server.access.has_tls() => {}
+                Ok((stream, _, None)) => drop(stream.into_std().map(|mut it| it.write(BUSY))),
                 // Out of descriptors.
                 Err(_) if clients.close_oldest() => {}
                 Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
@@ -196,7 +209,12 @@ impl Connection {
             drop(turn);
             is_valid
         };
-        spawn_blocking(check).await.unwrap_or(false)
+        let is_valid = spawn_blocking(check).await.unwrap_or(false);
+        if !is_valid {
+            let line = self.server.refused_logins.add(self.address, Instant::now().into_std());
+            line.iter().for_each(|line| (self.server.log)(line));
+        }
+        is_valid
     }
 
     fn with_headers(&self, Response { status, kind, body }: Response) -> io::Result<HttpResponse> {
@@ -241,7 +259,7 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("its address");
         let echo = |target: &str| Response::text(200, target);
-        std::thread::spawn(move || serve(listener, Access::default(), echo));
+        std::thread::spawn(move || serve(listener, Access::default(), |_| {}, echo));
         address
     }
 

@@ -12,6 +12,8 @@ mod dashboard;
 mod health;
 mod http;
 mod metrics;
+mod past;
+mod refused_logins;
 mod routes;
 mod status_cache;
 
@@ -48,11 +50,11 @@ impl Web {
         self.listener.local_addr()
     }
 
-    /// Serves until the process ends, to the clients that `access` admits.
+    /// Serves until the process ends, to the clients that `access` admits. `log` gets the refusals.
     ///
     /// # Errors
     /// The event loop cannot be set up.
-    pub fn serve(self, access: Access) -> io::Result<()> {
-        http::serve(self.listener, access, move |target| routes::answer(target, &self.source))
+    pub fn serve(self, access: Access, log: fn(&str)) -> io::Result<()> {
+        http::serve(self.listener, access, log, move |target| routes::answer(target, &self.source))
     }
 }

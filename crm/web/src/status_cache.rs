@@ -1,10 +1,9 @@
 //! Caches the daemon's last status, for at most a second, and its history.
 
-use crm_api::{ApiError, Client, OutageLog, Reply, Request, Snapshot, StampedEvent, VersionReport};
+use crate::past::Past;
+use crm_api::{ApiError, Client, Reply, Request, Snapshot, VersionReport};
 use crm_collections::SortedMap;
-use crm_core::data::status::event::{Event, EventCode, Severity};
 use crm_core::model::Cluster;
-use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,11 +13,6 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const FRESH: Duration = Duration::from_secs(1);
 /// The pause before the history is requested again.
 const AGAIN: Duration = Duration::from_secs(2);
-/// Interruptions of each group.
-pub(crate) const INTERRUPTIONS: usize = 50;
-/// The time line: events of the last day, the newest ones.
-const EVENTS_MAX: usize = 200;
-const DAY: Duration = Duration::from_secs(86_400);
 
 /// A cached answer of the daemon.
 #[derive(Clone, Debug)]
@@ -30,12 +24,6 @@ pub(crate) struct CachedStatus {
     pub(crate) cluster: Option<Arc<Cluster>>,
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct Past {
-    pub(crate) outages: OutageLog,
-    pub(crate) events: VecDeque<StampedEvent>,
-}
-
 #[derive(Debug)]
 pub(crate) struct Source {
     control: PathBuf,
@@ -45,7 +33,7 @@ pub(crate) struct Source {
 
 impl Source {
     pub(crate) fn start(control: PathBuf) -> io::Result<Arc<Source>> {
-        let source = Source { control, last: Mutex::new(None), past: Mutex::new(Past::default()) };
+        let source = Source { control, last: Mutex::new(None), past: Mutex::new(Past::new()) };
         let source = Arc::new(source);
         let theirs = source.clone();
         std::thread::Builder::new().name("history".to_owned()).spawn(move || {
@@ -99,18 +87,18 @@ impl Source {
     fn follow(&self) -> Result<(), ApiError> {
         // Listen first and read afterwards, so that no entry falls between the two.
         let mut news = Client::connect_masked(&self.control)?.history(Some(u64::MAX), true)?;
-        let mut past = Past { outages: OutageLog::new(INTERRUPTIONS), events: VecDeque::new() };
+        let mut past = Past::new();
         let mut newest = SortedMap::new();
         for event in Client::connect_masked(&self.control)?.history(None, false)? {
             let event = event?;
             newest.insert(event.on.clone(), event.number);
-            past.add(event);
+            past.add(event, now());
         }
         *locked(&self.past) = past;
         while let Some(event) = news.next().transpose()? {
             let mut past = locked(&self.past);
             if newest.get(&event.on).is_none_or(|newest| event.number > *newest) {
-                past.add(event);
+                past.add(event, now());
             }
             if past.outages.is_disordered() || news.missed() > 0 {
                 break;
@@ -118,37 +106,6 @@ impl Source {
         }
         Ok(())
     }
-}
-
-impl Past {
-    fn add(&mut self, event: StampedEvent) {
-        self.outages.tell(&event);
-        if event.event.severity > Severity::Info || is_told(&event.event) {
-            self.events.push_back(event);
-        }
-        let oldest = now().saturating_sub(DAY);
-        while self.events.len() > EVENTS_MAX
-            || self.events.front().is_some_and(|event| event.at() < oldest)
-        {
-            self.events.pop_front();
-        }
-    }
-}
-
-/// Whether an event belongs on the timeline although it reports no fault.
-fn is_told(event: &Event) -> bool {
-    use EventCode::*;
-    matches!(
-        event.code(),
-        GroupRunning
-            | Decided
-            | Operator
-            | FenceDrill
-            | KeyRotation
-            | Elected
-            | DaemonStarted
-            | PeerJoined
-    )
 }
 
 pub(crate) fn now() -> Duration {

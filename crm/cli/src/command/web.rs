@@ -29,6 +29,6 @@ pub(crate) fn run(place: &NodePaths, args: &Args) -> Result<Exit, Failure> {
         say("anyone who can reach that address can read the state of the cluster");
     }
 
-    web.serve(access)?;
+    web.serve(access, |line| say(line))?;
     Ok(Exit::Done)
 }

@@ -67,7 +67,7 @@ impl Site {
         let route = |target: &str| {
             Response::text(if target == "/health/down" { 503 } else { 200 }, "details ")
         };
-        std::thread::spawn(move || serve(listener, access, route));
+        std::thread::spawn(move || serve(listener, access, |_| {}, route));
         Server { site: self, watcher, address }
     }
 }

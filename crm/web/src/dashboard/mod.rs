@@ -6,8 +6,10 @@ mod grids;
 mod nodes;
 mod timeline;
 
-use crate::status_cache::{CachedStatus, Past};
-use crm_api::{ClusterProblem, Gravity, ProblemKind, is_served};
+use crate::past::{EVENTS_MAX, Past};
+use crate::status_cache::CachedStatus;
+use crm_api::formatting::lasting;
+use crm_api::{ClusterProblem, Gravity, ProblemKind, by_cause, is_served};
 use crm_core::data::status::event::Severity;
 use crm_core::data::status::{NodeState, Protection, Status};
 use serde::Serialize;
@@ -47,7 +49,7 @@ pub(crate) struct Dashboard<'a> {
     now: u64,
     verdict: Badge,
     figures: Vec<Badge>,
-    problems: Vec<ClusterProblem>,
+    problems: Vec<ProblemLine>,
     columns: Vec<&'a str>,
     groups: Vec<grids::Row>,
     services: Vec<grids::Row>,
@@ -58,6 +60,15 @@ pub(crate) struct Dashboard<'a> {
     timeline: Vec<timeline::Lane>,
     /// Newest first.
     events: Vec<EventLine<'a>>,
+    /// The most events of one severity.
+    events_max: usize,
+}
+
+#[derive(Serialize)]
+struct ProblemLine {
+    #[serde(flatten)]
+    problem: ClusterProblem,
+    lasts: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -94,10 +105,16 @@ pub(crate) fn of<'a>(cached: &'a CachedStatus, past: &'a Past) -> Dashboard<'a> 
         nodes: nodes::cards(status),
         protection: status.protection_kind.map(|kind| kind.to_string()).unwrap_or_default(),
         fencing: nodes::fencing(snapshot, cluster),
-        timeline: timeline::lanes(snapshot, &past.outages),
+        timeline: timeline::lanes(snapshot, past),
         events: events.collect(),
-        problems,
+        events_max: EVENTS_MAX,
+        problems: by_cause(&problems).into_iter().map(problem_line).collect(),
     }
+}
+
+fn problem_line(problem: ClusterProblem) -> ProblemLine {
+    let lasts = problem.lasts_secs.map(|secs| lasting(Duration::from_secs(secs)));
+    ProblemLine { problem, lasts }
 }
 
 fn verdict(problems: &[ClusterProblem], status: &Status) -> Badge {

@@ -1,8 +1,8 @@
 //! Each group's outages and availability.
 
 use super::{Tone, millis};
-use crate::status_cache::INTERRUPTIONS;
-use crm_api::{Interruption, OutageLog, Snapshot};
+use crate::past::{INTERRUPTIONS, Past};
+use crm_api::{Interruption, Snapshot};
 use crm_core::data::status::GroupStatus;
 use serde::Serialize;
 use std::time::Duration;
@@ -22,22 +22,23 @@ struct Outage {
     tone: Tone,
     began: u64,
     ended: Option<u64>,
-    /// The duration is an upper bound.
-    at_most: bool,
-    cause: String,
+    length: String,
+    account: String,
 }
 
-pub(super) fn lanes(snapshot: &Snapshot, log: &OutageLog) -> Vec<Lane> {
+pub(super) fn lanes(snapshot: &Snapshot, past: &Past) -> Vec<Lane> {
     let lane = |group: &GroupStatus| {
         let periods = snapshot.background.availability.get(&group.id);
         let covered = periods.map_or(0, |periods| periods.month.covered_secs);
         let covered_since = millis(snapshot.now.saturating_sub(Duration::from_secs(covered)));
-        let outages: Vec<Outage> = log.of(&group.id).map(outage).collect();
-        let oldest_kept = outages.first().filter(|_| outages.len() >= INTERRUPTIONS);
+        let newest = Vec::from_iter(past.outages.of(&group.id));
+        let oldest_kept = newest.first().filter(|_| newest.len() >= INTERRUPTIONS);
+        let outages = past.older_outages(&group.id).chain(newest.iter().copied());
+        let outages = outages.map(|it| outage(it, snapshot.now)).collect();
         let periods = periods.map(|periods| [&periods.day, &periods.week, &periods.month]);
         Lane {
             group: group.id.to_string(),
-            known_since: covered_since.max(oldest_kept.map_or(0, |outage| outage.began)),
+            known_since: covered_since.max(oldest_kept.map_or(0, |outage| millis(outage.began))),
             availability: periods.map_or([None; 3], |all| all.map(|period| period.percent())),
             outages,
         }
@@ -45,16 +46,21 @@ pub(super) fn lanes(snapshot: &Snapshot, log: &OutageLog) -> Vec<Lane> {
     snapshot.status.groups.iter().map(lane).collect()
 }
 
-fn outage(interruption: &Interruption) -> Outage {
+fn outage(interruption: &Interruption, now: Duration) -> Outage {
     Outage {
         tone: match interruption {
             Interruption { stopped: true, .. } => Tone::Idle,
+            Interruption { unconfirmed: true, .. } => Tone::Warn,
             Interruption { fault: true, .. } => Tone::Bad,
             _ => Tone::Warn,
         },
         began: millis(interruption.began),
         ended: interruption.ended.map(millis),
-        at_most: interruption.is_upper_bound(),
-        cause: interruption.cause.clone(),
+        length: match interruption.ended {
+            None if interruption.unconfirmed => "unknown".to_owned(),
+            None => format!("{} so far", interruption.length(now)),
+            Some(_) => interruption.length(now),
+        },
+        account: interruption.account(),
     }
 }
