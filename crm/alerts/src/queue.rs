@@ -55,8 +55,8 @@ enum Job {
     Deliver(Alert, Option<PathBuf>),
     /// Both results are noted. With the file for a command's output.
     Test(Alert, PathBuf),
-    /// One attempt, whose failure is not reported. `settles`: the alert is noted as undelivered.
-    Attempt { alert: Alert, settles: bool, queued: Instant },
+    /// One attempt, whose failure is not reported. `settles` is its id as an undelivered alert.
+    Attempt { alert: Alert, settles: Option<String>, queued: Instant },
 }
 
 impl Queue {
@@ -103,16 +103,16 @@ impl Queue {
     /// Sends an open alert again, to a recipient that expects that.
     pub(crate) fn repeat(&self, alert: &Alert) {
         if self.spec.hook.format == HookFormat::Alertmanager && alert.is_for(&self.spec) {
-            self.attempt(alert.clone(), false);
+            self.attempt(alert.clone(), None);
         }
     }
 
     /// Tries an alert that is noted as undelivered.
-    pub(crate) fn redeliver(&self, alert: Alert) {
-        self.attempt(alert, true);
+    pub(crate) fn redeliver(&self, id: String, alert: Alert) {
+        self.attempt(alert, Some(id));
     }
 
-    fn attempt(&self, alert: Alert, settles: bool) {
+    fn attempt(&self, alert: Alert, settles: Option<String>) {
         if self.recipient.extra.load(Ordering::Relaxed) < WAITING_MAX {
             self.recipient.extra.fetch_add(1, Ordering::Relaxed);
             let _ = self.jobs.send(Job::Attempt { alert, settles, queued: Instant::now() });
@@ -153,8 +153,11 @@ impl Recipient {
             Job::Attempt { alert, settles, queued } => {
                 let is_due =
                     self.waiting.load(Ordering::Relaxed) == 0 && queued.elapsed() < EXTRA_WAITS_MAX;
-                if is_due && self.attempt(&alert) == Ok(true) && settles {
-                    self.note_success(&alert);
+                if is_due
+                    && self.attempt(&alert) == Ok(true)
+                    && let Some(id) = settles
+                {
+                    self.settle(id, &alert);
                 }
                 self.extra.fetch_sub(1, Ordering::Relaxed);
             }
@@ -169,7 +172,7 @@ impl Recipient {
             reach(&self.spec)?;
             std::thread::sleep(HEARS_WITHIN);
         }
-        let verdict = truth().about(alert);
+        let verdict = truth().about(alert, &self.spec);
         match verdict {
             Verdict::True(present) => deliver(&self.spec, &present).map_err(|it| it.reason)?,
             Verdict::Unknown => return Err("it waits until it is known to be true".to_owned()),
@@ -204,7 +207,11 @@ impl Recipient {
     }
 
     fn note_success(&self, alert: &Alert) {
+        self.settle(redelivery::id(&self.spec, alert), alert);
+    }
+
+    fn settle(&self, id: String, alert: &Alert) {
         let message = format!("{} has now got `{}`", self.name, alert.subject());
-        (self.note)(Request::AlertSettled { id: redelivery::id(&self.spec, alert), message });
+        (self.note)(Request::AlertSettled { id, message });
     }
 }

@@ -23,7 +23,7 @@ const GIVEN_UP_AFTER: u64 = 86_400 * SECOND;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Task {
     /// With the index of the recipient.
-    Try(usize, Box<Alert>),
+    Try { id: String, recipient: usize, alert: Box<Alert> },
     /// The recipient was edited, perhaps to repair it. The alert begins anew under its new id.
     Resend { id: String, recipient: usize, alert: Box<Alert> },
     /// With the message for the history.
@@ -38,9 +38,12 @@ pub(crate) struct Redelivery {
 
 /// Names an alert and its recipient on all nodes, and shows no secret.
 pub(crate) fn id(recipient: &AlertSpec, alert: &Alert) -> String {
-    match &alert.node {
-        Some(node) if alert.kind == AlertKind::Test => test_id(recipient.id(), node),
-        _ => format!("{}{} {}", prefix(recipient.id()), alert.key, alert.state.word()),
+    let name = format!("{}{} {}", prefix(recipient.id()), alert.key, alert.state.word());
+    match (&alert.node, alert.state) {
+        (Some(node), _) if alert.kind == AlertKind::Test => test_id(recipient.id(), node),
+        // Each has an account of its own, and perhaps other labels.
+        (_, State::Resolved { since, .. }) => format!("{name} {}", since.as_millis()),
+        _ => name,
     }
 }
 
@@ -107,7 +110,11 @@ impl Redelivery {
                 false => duty.rank().is_some_and(|rank| turn % duty.able.len() == rank),
             };
             let alert = serde_json::from_str::<Alert>(&entry.alert);
-            let is_outdated = alert.as_ref().is_ok_and(|it| truth.about(it) == Verdict::Outdated);
+            let is_edited = |at: &usize| name(recipients[*at], at + 1) == entry.recipient;
+            let edited = (0..recipients.len()).find(is_edited).filter(|_| found.is_none());
+            let verdict = alert.as_ref().ok().zip(found.or(edited));
+            let verdict = verdict.map(|(alert, at)| truth.about(alert, recipients[at]));
+            let is_outdated = verdict == Some(Verdict::Outdated);
             let (is_due, turn) = match is_outdated {
                 true => (duty.is_sender(), usize::MAX),
                 false => (is_ours && turn > 0, turn),
@@ -115,8 +122,6 @@ impl Redelivery {
             if !is_due || self.acted.insert(entry.number, turn) == Some(turn) {
                 continue;
             }
-            let is_edited = |at: &usize| name(recipients[*at], at + 1) == entry.recipient;
-            let edited = (0..recipients.len()).find(is_edited).filter(|_| found.is_none());
             let reason = match (found.or(edited), alert) {
                 (None, _) => "the recipient was replaced or removed",
                 (_, Err(_)) => "it cannot be read",
@@ -126,7 +131,7 @@ impl Redelivery {
                     let (id, alert) = (entry.id.clone(), Box::new(alert));
                     tasks.push(match edited {
                         Some(recipient) => Task::Resend { id, recipient, alert },
-                        None => Task::Try(at, alert),
+                        None => Task::Try { id, recipient: at, alert },
                     });
                     continue;
                 }
@@ -172,7 +177,12 @@ mod tests {
         assert!(entry[0].alert.len() <= UndeliveredAlert::BYTES_MAX);
         let (mut nodes, configured) =
             (["a", "b"].map(|name| (name, Redelivery::default())), spec(configured));
-        let open = is_open.then(|| (crate::marks::labels(&alert), Some(alert.clone())));
+        let open = is_open.then(|| {
+            (
+                crate::marks::labels(&alert),
+                crate::truth::Open { key: alert.key.clone(), present: Some(alert.clone()) },
+            )
+        });
         let truth = Truth { open: open.into_iter().collect(), has_quorum: true };
         let mut all = Vec::new();
         for second in (0..secs).step_by(5) {
@@ -183,7 +193,7 @@ mod tests {
                     ..Duty::default()
                 };
                 match node.due(&entry, &[&configured], &duty, &truth, second * SECOND).pop() {
-                    Some(Task::Try(..)) => all.push(format!("{second} {name}")),
+                    Some(Task::Try { .. }) => all.push(format!("{second} {name}")),
                     Some(Task::Drop { .. }) => {
                         return [all, vec![format!("{second} drop")]].concat();
                     }

@@ -175,7 +175,7 @@ impl Service {
         let (duty, truth) = (Duty::of(snapshot), watch.truth());
         for task in self.redelivery.due(all, &recipients, &duty, &truth, now.unwrap_or(0)) {
             match task {
-                Task::Try(recipient, alert) => self.queues[recipient].redeliver(*alert),
+                Task::Try { id, recipient, alert } => self.queues[recipient].redeliver(id, *alert),
                 Task::Resend { id, recipient, alert } => {
                     let queue = &self.queues[recipient];
                     if alert.is_for(&queue.spec) {

@@ -83,13 +83,20 @@ impl Watch {
         budgets: &[GroupBudget],
         snapshot: &Snapshot,
     ) -> bool {
+        let start = self.notices.outages.predicted_start(group);
+        // The groups of one node start together, so the others are about to follow.
+        let last = self.takeovers(node).iter().filter_map(|it| it.ended_number).max();
+        let since = last.map(|ended| Duration::from_micros(self.now.saturating_sub(ended)));
+        if since.is_some_and(|since| since < OUTAGE_MIN + start * 3 / 2) {
+            return false;
+        }
+
         let lost = snapshot.status.nodes.iter().find(|it| it.id == *node);
         let has_failed = lost.is_some_and(|it| it.fencing_failure().is_some());
         let budget = budgets.iter().find(|it| it.group == *group).and_then(|it| it.at_worst);
         let Some(budget) = budget.filter(|_| !has_failed) else { return true };
 
-        let predicted =
-            Duration::from_micros(budget.as_micros()) + self.notices.outages.predicted_start(group);
+        let predicted = Duration::from_micros(budget.as_micros()) + start;
         let silence =
             lost.and_then(|it| it.silent_for).map(|it| Duration::from_micros(it.as_micros()));
         let age = self.going_on(group).map(|outage| outage.age(self.now)).or(silence);

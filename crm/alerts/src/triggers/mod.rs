@@ -15,7 +15,7 @@ use crate::duty::Duty;
 use crate::maintenance::Silences;
 use crate::marks::{self, COVERED, Marks, NEXT, Open};
 use crate::notices::{Notice, Notices};
-use crate::truth::Truth;
+use crate::truth::{self, Truth};
 use crm_api::formatting::names;
 use crm_api::{Interruption, RecordedState, Snapshot, StampedEvent, is_served, runs};
 use crm_collections::SortedMap;
@@ -155,7 +155,8 @@ impl Watch {
         for (name, first) in self.marks.all_open() {
             let present = self.present.get(name);
             let present = present.map(|it| next_steps::present_form(name, first, it, self.now));
-            let known: &mut Option<Alert> = open.entry(marks::labels(&first.alert)).or_default();
+            let unseen = || truth::Open { key: first.alert.key.clone(), present: None };
+            let known = &mut open.entry(marks::labels(&first.alert)).or_insert_with(unseen).present;
             match (known.as_mut(), present) {
                 (Some(merged), Some(further)) => merged.groups.extend(further.groups),
                 (None, present) => *known = present,
@@ -402,10 +403,27 @@ impl Watch {
 
     fn openings(&self) -> Vec<Step> {
         let present = &self.present;
-        let due = present.iter().filter(|(name, alert)| {
-            self.is_due(name, alert) && !self.silences.cover(alert.group.as_ref(), self.now)
-        });
-        let steps = together(due.map(|(_, alert)| alert.clone()).collect()).into_iter();
+        let audible =
+            present.iter().filter(|(_, it)| !self.silences.cover(it.group.as_ref(), self.now));
+        let (mut due, early): (Vec<_>, Vec<_>) =
+            audible.partition(|(name, it)| self.is_due(name, it));
+        // Faults that begin together become due a moment apart.
+        let is_fault = |(name, alert): &&(&String, &Alert)| {
+            let outage = conditions::group_of(name).and_then(|group| self.going_on(&group));
+            outage.is_some_and(|it| it.fault) && !alert.is_covered && self.is_news(name, alert)
+        };
+        let (count, early) =
+            (due.iter().filter(is_fault).count(), Vec::from_iter(early.iter().filter(is_fault)));
+        if count > 0 && count + early.len() > SINGLE_MAX {
+            due.extend(early);
+        }
+        // An alert that was covered until now keeps its labels.
+        let node = |name: &str, alert: &Alert| {
+            self.marks.open(name).map_or(alert, |it| &it.alert).node.clone()
+        };
+        let due =
+            due.into_iter().map(|(name, alert)| Alert { node: node(name, alert), ..alert.clone() });
+        let steps = together(due.collect()).into_iter();
         let step = |(mut alert, names): (Alert, Vec<String>)| {
             let since = self.changed.get(&marks::began(&alert.key));
             alert.lasted =

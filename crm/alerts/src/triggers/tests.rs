@@ -333,8 +333,10 @@ fn a_takeover_that_is_overdue_pages_once_for_all_its_groups() {
     cluster.pass(60);
     assert_eq!(cluster.received("down, risk"), ["risk node/gamma", "down down/db"]);
 
-    // The page passes to the group that stays down.
+    // The page passes to a group that stays down for longer than its start takes.
     cluster.runs(0, "beta");
+    cluster.pass(1);
+    assert_eq!(cluster.received("down, risk").len(), 2);
     cluster.pass(2);
     assert!(cluster.received("down, risk").contains(&"down down/web".to_owned()));
 }
@@ -358,16 +360,16 @@ fn a_node_that_boots_without_contact_reports_only_that_and_only_while_it_is_true
     (status.quorum, status.complete) = (false, false);
     status.nodes[1..].iter_mut().for_each(|node| node.state = NodeState::Unseen);
     assert_eq!(cluster.pass(100), ["alpha quorum-lost quorum"]);
-    let page = cluster.sent[0].1.clone();
-    assert!(matches!(cluster.watches[0].truth().about(&page), Verdict::True(_)));
+    let (page, mail) = (cluster.sent[0].1.clone(), &crm_config::alerts("alerts: [mail: a@b]")[0]);
+    assert!(matches!(cluster.watches[0].truth().about(&page, mail), Verdict::True(_)));
     assert_eq!(page.gravity(), Some(Gravity::Down));
 
     cluster.snapshot.status.nodes[1].state = NodeState::Joining;
     cluster.pass(1);
-    assert_eq!(cluster.watches[0].truth().about(&page), Verdict::Unknown);
+    assert_eq!(cluster.watches[0].truth().about(&page, mail), Verdict::Unknown);
     cluster.snapshot.status = before;
     assert_eq!(cluster.pass(10), ["alpha repaired quorum"]);
-    assert_eq!(cluster.watches[0].truth().about(&page), Verdict::Outdated);
+    assert_eq!(cluster.watches[0].truth().about(&page, mail), Verdict::Outdated);
 
     // An attempt that was under way arrives after the resolution.
     let keys = vec![marks::Mark::Told(&page.key).to_string()];
@@ -398,7 +400,9 @@ fn another_node_sends_if_the_coordinator_has_no_alert_service() {
 #[test]
 fn many_groups_at_once_are_one_alert_that_hides_no_later_outage() {
     let mut cluster = Cluster::with(&["a", "b", "c", "d", "e", "f"]);
-    (0..6).for_each(|index| cluster.fails(index));
+    (0..3).for_each(|index| cluster.fails(index));
+    cluster.now += SECOND / 4;
+    (3..6).for_each(|index| cluster.fails(index));
     let opened = cluster.pass(5);
     let key = cluster.sent[0].1.key.clone();
     assert_eq!(opened, [format!("alpha down {key}"), "alpha failed".to_owned()]);

@@ -14,9 +14,8 @@ impl ClusterProblem {
         use ProblemKind as Kind;
         let (status, background) = (seen.status, seen.background);
         let is_away = find_node(status, node).is_some_and(is_silent);
-        let all_groups = |holds: &dyn Fn(&GroupStatus) -> bool| {
-            status.groups.iter().filter(|group| self.groups.contains(&group.id)).all(holds)
-        };
+        let groups = || status.groups.iter().filter(|group| self.groups.contains(&group.id));
+        let all_groups = |holds: &dyn Fn(&GroupStatus) -> bool| groups().all(holds);
         let lacks_copy = |group: &GroupStatus| {
             let shares_data = group.data.values().any(|it| it.peers.contains_key(node));
             is_away && shares_data || group.stale_marks.contains_key(node)
@@ -31,11 +30,15 @@ impl ClusterProblem {
             Kind::GroupMaybeDown(_)
             | Kind::GroupDown(_)
             | Kind::GroupStarting(_)
-            | Kind::GroupUnknown(_) => all_groups(&|group| {
-                let ran_there = is_away && group.owner.as_ref() == Some(node)
-                    || background.interrupted_on.get(&group.id) == Some(node);
-                ran_there && !background.failing.contains_key(&group.id)
-            }),
+            | Kind::GroupUnknown(_) => {
+                let ran_there = |group: &GroupStatus| {
+                    is_away && group.owner.as_ref() == Some(node)
+                        || background.interrupted_on.get(&group.id) == Some(node)
+                };
+                // The history may already have the start of some of them.
+                groups().any(ran_there)
+                    && all_groups(&|it| !background.failing.contains_key(&it.id))
+            }
             Kind::GroupRecovered { .. } => all_groups(&|group| {
                 background.recovered.get(&group.id).is_some_and(|it| it.from.as_ref() == Some(node))
             }),

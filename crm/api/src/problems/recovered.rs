@@ -51,7 +51,8 @@ fn line(
     groups.sort();
     let longest = same.iter().max_by_key(|past| past.lasted(now))?;
     let millis = u64::try_from(longest.lasted(now).max(SHORTEST).as_millis()).ok()?;
-    let bound = if groups.len() > 1 { "up to " } else { longest.bound() };
+    let are_alike = same.iter().all(|past| past.length(now) == longest.length(now));
+    let bound = if are_alike { longest.bound() } else { "up to " };
     let began = crate::rfc3339(longest.began);
     let kind = ProblemKind::GroupRecovered { groups: groups.clone(), millis, began, bound };
 

@@ -91,7 +91,7 @@ fn owner_cell(group: &GroupStatus, node: &NodeStatus, tone: Tone, status: &Statu
         _ if !is_reachable(node) => Tone::Bad.badge("unknown", "it ran here; the node is silent"),
         GroupPhase::Running if group.frozen.is_some() => Tone::Bad.badge("frozen", "clients wait"),
         GroupPhase::Starting if status.in_maintenance(&group.id) => {
-            Tone::Bad.badge("down", "nothing is restarted during maintenance")
+            Tone::Bad.badge("down", "in maintenance")
         }
         phase => phase_cell(phase),
     }
