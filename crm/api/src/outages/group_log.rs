@@ -5,7 +5,7 @@ use super::{Interruption, Pace, RecordedState, Totals};
 use crate::availability::{Downtime, Stretch};
 use crm_collections::SortedSet;
 use crm_core::data::status::event::{
-    Event, EventCode, EventData, GrantChange, MoveMotive, OperatorAction,
+    Event, EventCode, EventData, GrantChange, MoveMotive, OperatorAction, SilenceFinding,
 };
 use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::Span;
@@ -59,6 +59,8 @@ pub(super) struct GroupLog {
     pub(super) open: Option<Interruption>,
     /// The nodes that reported the silence of its node.
     silent_to: SortedSet<NodeId>,
+    /// Its machine has answered a ping during that silence.
+    answered_ping: bool,
     gap: Option<Gap>,
     /// The last outage was counted from this sign of life of another node, which the group's own
     /// node can correct.
@@ -162,6 +164,8 @@ impl GroupLog {
                     self.forget_silence();
                 }
             }
+            // Only the daemon was starved.
+            EventCode::Stalled if by_its_node && self.answered_ping => self.forget_silence(),
             // The machine stood still, and has the group still.
             EventCode::Stalled if by_its_node && self.only_silent() => {
                 self.confirm(at);
@@ -201,7 +205,12 @@ impl GroupLog {
                 }
                 self.fencing = (event.code() == EventCode::Fencing).then_some(at);
             }
-            EventCode::SilenceProbed if about_its_node => self.note(&event.text),
+            EventCode::SilenceProbed if about_its_node => {
+                if let EventData::SilenceProbed { finding, .. } = &event.data {
+                    self.answered_ping = *finding == SilenceFinding::AnswersPing;
+                }
+                self.note(&event.text);
+            }
             _ => {
                 match &event.data {
                     EventData::DaemonEnding { leaves: true, .. } if by_its_node => {
@@ -241,6 +250,7 @@ impl GroupLog {
             (self.open, self.intervention) = Default::default();
         }
         self.silent_to.clear();
+        self.answered_ping = false;
     }
 
     /// The group's node shows that it is alive. The history may lack the end of a silence.
@@ -561,6 +571,7 @@ impl GroupLog {
     fn end(&mut self, on: &NodeId, at: Moment, keep: usize) {
         (self.on, self.failure, self.gap, self.leaving) = (Some(on.clone()), None, None, None);
         self.silent_to.clear();
+        self.answered_ping = false;
         self.downtime.known_since.get_or_insert(Duration::from_micros(at.number));
         self.close(Some(on), at, keep);
     }

@@ -382,3 +382,15 @@ fn the_move_away_from_a_disk_that_has_hung_belongs_to_the_fault() {
         assert_eq!(log.all().last().map(|it| it.fault), Some(is_fault));
     }
 }
+
+#[test]
+fn a_starved_daemon_is_no_outage_but_a_paused_machine_is() {
+    let finding = crm_core::data::status::event::SilenceFinding::AnswersPing;
+    let answers = (24, "beta", EventData::SilenceProbed { node: "alpha".into(), finding });
+    for (meanwhile, expected) in [(Some(answers), vec![]), (None, vec![10])] {
+        let mut events = vec![(10, "alpha", running()), (23, "beta", lost(Span::secs(3)))];
+        events.extend(meanwhile);
+        events.push((30, "alpha", EventData::Stalled { gap: Span::secs(10) }));
+        assert_eq!(lengths(&told(&events)), expected);
+    }
+}
