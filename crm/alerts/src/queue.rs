@@ -19,8 +19,10 @@ const WAITING_MAX: usize = 100;
 /// The pauses before this node's own retries. They must end before the redelivery begins.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
 const RETRIES_END: Duration = Duration::from_secs(10);
+/// A recipient that answers later was not reachable at first.
+const PROMPT: Duration = Duration::from_millis(900);
 /// A node whose network has returned hears the others within this time.
-const HEARS_WITHIN: Duration = Duration::from_secs(2);
+const HEARS_WITHIN: Duration = Duration::from_secs(5);
 /// An attempt that has waited for longer may fall into another node's turn.
 const EXTRA_WAITS_MAX: Duration = Duration::from_secs(10);
 
@@ -128,7 +130,7 @@ impl Recipient {
                     Some(earlier) => truth::instead_of(&earlier, alert),
                     None => alert,
                 };
-                let result = self.attempt(&alert);
+                let result = self.attempt(&alert, true);
                 let result = result.map_err(|reason| self.note_failure(&alert, reason));
                 // From here on the history has it.
                 let _ = file.map(std::fs::remove_file);
@@ -154,7 +156,7 @@ impl Recipient {
                 let is_due =
                     self.waiting.load(Ordering::Relaxed) == 0 && queued.elapsed() < EXTRA_WAITS_MAX;
                 if is_due
-                    && self.attempt(&alert) == Ok(true)
+                    && self.attempt(&alert, false) == Ok(true)
                     && let Some(id) = settles
                 {
                     self.settle(id, &alert);
@@ -165,12 +167,15 @@ impl Recipient {
     }
 
     /// Delivers what is true now. Returns false if that is nothing.
-    fn attempt(&self, alert: &Alert) -> Result<bool, String> {
+    fn attempt(&self, alert: &Alert, is_first: bool) -> Result<bool, String> {
         let truth = || self.truth.read().unwrap_or_else(PoisonError::into_inner);
         if alert.key == QUORUM && matches!(alert.state, State::Firing(_)) {
             // The way to the recipient and the way to the other nodes often return together.
+            let began = Instant::now();
             reach(&self.spec)?;
-            std::thread::sleep(HEARS_WITHIN);
+            if !is_first || began.elapsed() > PROMPT {
+                std::thread::sleep(HEARS_WITHIN);
+            }
         }
         let verdict = truth().about(alert, &self.spec);
         match verdict {
@@ -191,7 +196,7 @@ impl Recipient {
         let began = Instant::now();
         for pause in PAUSES.into_iter().take_while(|it| began.elapsed() + *it <= RETRIES_END) {
             std::thread::sleep(pause);
-            match self.attempt(alert) {
+            match self.attempt(alert, false) {
                 Ok(true) => return self.note_success(alert),
                 Ok(false) => return,
                 Err(_) => {}

@@ -381,10 +381,10 @@ impl Watch {
                 return false;
             }
             Some(group) => match self.going_on(&group) {
+                None if self.has_just_recovered(&group) => return false,
                 _ if self.unreported(&group).next().is_some() => 0,
                 Some(outage) if self.deserves_alert(outage, self.now) => 0,
                 Some(outage) if planned_moves::is_planned(outage) => return false,
-                None if self.has_just_recovered(&group) => return false,
                 _ => OUTAGE_MIN.as_micros() as u64,
             },
             None => RISK_HOLD + NEXT_NODE_HOLD * rank as u64,

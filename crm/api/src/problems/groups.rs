@@ -411,7 +411,9 @@ fn lacks_standby(group: &GroupStatus, owner: &NodeId, status: &Status) -> bool {
 /// Whether this node lacks a quorum for another reason than the missing proof of a death: it has
 /// never heard the owner, or has had it fenced already.
 fn is_fencing_out_of_reach(owner: &NodeStatus, seen: ProblemInput<'_>) -> bool {
-    let was_fenced = seen.background.nodes.get(&owner.id).is_some_and(|it| it.fenced.is_some());
+    const ELECTION_TAKES: Duration = Duration::from_secs(5);
+    let fenced = seen.background.nodes.get(&owner.id).and_then(|it| it.fenced);
+    let was_fenced = fenced.is_some_and(|it| seen.now.saturating_sub(it.at) > ELECTION_TAKES);
     !seen.status.quorum && (was_fenced || owner.state == NodeState::Unseen)
 }
 
