@@ -235,6 +235,8 @@ page() {
     need chromium-driver chromedriver prometheus promtool apache2-utils htpasswd
     cargo build --bins
     part browser tests/debian/status-page
+    need systemd /lib/systemd/systemd dbus dbus-daemon haproxy haproxy jq jq
+    part service tests/debian/web-service "$target/debug/crm"
     part rules promtool test rules dist/monitoring/alerts.test.yml
     part prometheus nodes --ignored prometheus::
     part channels nodes --ignored --nocapture channels::
@@ -303,7 +305,7 @@ database_on_drbd() { machines --nocapture takeover::; }
 
 machines-long() {
     need resource-agents /usr/lib/ocf/resource.d/heartbeat etcd-server etcd openssl openssl
-    need sbd sbd fence-agents fence_sbd
+    need sbd sbd fence-agents fence_sbd prometheus-alertmanager prometheus-alertmanager
     tests/machines/prepare servers
     tests/machines/prepare services
     tests/machines/prepare postgresql

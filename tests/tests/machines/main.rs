@@ -1,6 +1,7 @@
 //! Virtual machines: the laboratory's own tests, then the product in it. `tests/run machines` prepares what
 //! they need and runs them.
 
+mod accounts;
 mod administration;
 mod ansible;
 mod boot;
