@@ -23,27 +23,6 @@ const ALERT_SERVICE: &str = "exec crm alerts serve >>/var/log/crmd.log 2>&1";
 fn the_pages_and_the_records_are_true_afterwards() {
     let mut site = Site::new();
 
-    site.trial("the daemon is replaced on a busy disk", |site, owner| {
-        let node = &mut site.pair.nodes[owner];
-        node.spawn("dd if=/dev/zero of=/root/busy bs=1M count=60 oflag=sync; rm /root/busy")
-            .unwrap();
-        node.ok("crm keep").unwrap();
-        node.until("test ! -e /root/busy", LONG).unwrap();
-    });
-
-    site.trial("a former owner gets its address late", |site, owner| {
-        site.cut_power_of(owner);
-        let node = &mut site.pair.nodes[owner];
-        boot_without_daemon(node, Some(GOOD_DISK)).unwrap();
-        node.ok("ip address flush eth0 && ip address flush eth1").unwrap();
-        spawn_daemon(node).and_then(|()| node.spawn(ALERT_SERVICE)).unwrap();
-        node.until("grep -q 'did not get.*quorum' /var/log/crmd.log", LONG).unwrap();
-        for link in 0..2 {
-            node.ok(&format!("ip address add {}/24 dev eth{link}", node.address(link))).unwrap();
-        }
-        node.ok("! grep 'cannot work on this node.*bound' /var/log/crmd.log").unwrap();
-    });
-
     site.trial("both lose power, and the standby returns first", |site, owner| {
         site.pair.nodes.iter_mut().for_each(|node| node.power_cut().unwrap());
         let cut = Instant::now();
@@ -77,6 +56,27 @@ fn the_pages_and_the_records_are_true_afterwards() {
         let said = site.pair.nodes[owner].run("crm status").unwrap().text;
         assert!(!said.contains("fenced first") && !said.contains("takes over when"), "{said}");
         (0..2).for_each(|link| site.pair.lab.link(link).heal());
+    });
+
+    site.trial("the daemon is replaced on a busy disk", |site, owner| {
+        let node = &mut site.pair.nodes[owner];
+        node.spawn("dd if=/dev/zero of=/root/busy bs=1M count=60 oflag=sync; rm /root/busy")
+            .unwrap();
+        node.ok("crm keep").unwrap();
+        node.until("test ! -e /root/busy", LONG).unwrap();
+    });
+
+    site.trial("a former owner gets its address late", |site, owner| {
+        site.cut_power_of(owner);
+        let node = &mut site.pair.nodes[owner];
+        boot_without_daemon(node, Some(GOOD_DISK)).unwrap();
+        node.ok("ip address flush eth0 && ip address flush eth1").unwrap();
+        spawn_daemon(node).and_then(|()| node.spawn(ALERT_SERVICE)).unwrap();
+        node.until("grep -q 'did not get.*quorum' /var/log/crmd.log", LONG).unwrap();
+        for link in 0..2 {
+            node.ok(&format!("ip address add {}/24 dev eth{link}", node.address(link))).unwrap();
+        }
+        node.ok("! grep 'cannot work on this node.*bound' /var/log/crmd.log").unwrap();
     });
 }
 

@@ -356,6 +356,11 @@ impl GroupLog {
         self.note_pace(event);
         self.intervention.tell(&event.data, at);
         match &event.data {
+            // It has not been found running since the daemons started.
+            EventData::GroupUnserved { .. } if self.open.is_none() && self.gap.is_some() => {
+                self.begin_in_gap(group, "its node rebooted or lost power".to_owned(), at);
+                self.only_impaired = true;
+            }
             EventData::GroupUnserved { reason, .. } if self.open.is_none() => {
                 // Another interruption may have ended since the status first showed this one.
                 let ended = self.past.back().and_then(|past| past.ended_number).unwrap_or(0);

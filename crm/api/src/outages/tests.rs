@@ -394,3 +394,19 @@ fn a_starved_daemon_is_no_outage_but_a_paused_machine_is() {
         assert_eq!(lengths(&told(&events)), expected);
     }
 }
+
+#[test]
+fn a_group_that_waits_after_a_blackout_has_been_down_since_the_blackout() {
+    let (group, reason, lasted) = ("web".into(), String::new(), Span::secs(1));
+    let unserved = EventData::GroupUnserved { group, reason, lasted };
+    let adopted = EventData::GroupAdopted { group: "web".into() };
+    for (meanwhile, length) in [(None, 93), (Some(adopted), 7)] {
+        let mut log = told(&[(10, "alpha", running())]);
+        boot(&mut log, 115, "beta", Some(15));
+        boot(&mut log, 180, "alpha", Some(80));
+        meanwhile.into_iter().for_each(|event| add(&mut log, 181, 181, "alpha", event));
+        add(&mut log, 187, 187, "beta", unserved.clone());
+        add(&mut log, 193, 193, "beta", running());
+        assert_eq!(lengths(&log), [length]);
+    }
+}
