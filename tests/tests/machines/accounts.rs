@@ -23,15 +23,6 @@ const ALERT_SERVICE: &str = "exec crm alerts serve >>/var/log/crmd.log 2>&1";
 fn the_pages_and_the_records_are_true_afterwards() {
     let mut site = Site::new();
 
-    site.trial("both lose power, and the standby returns first", |site, owner| {
-        site.pair.nodes.iter_mut().for_each(|node| node.power_cut().unwrap());
-        let cut = Instant::now();
-        site.boot(1 - owner);
-        let _ = site.pair.client.wait_write(cut, Duration::from_secs(56));
-        println!("{}", site.pair.nodes[1 - owner].run("crm status").unwrap().text);
-        site.boot(owner);
-    });
-
     site.trial("the owner's data disk hangs", |site, owner| {
         site.pair.nodes[owner].stall_disk(1, true).unwrap();
         let stalled = Instant::now();
@@ -40,6 +31,7 @@ fn the_pages_and_the_records_are_true_afterwards() {
         };
         site.pair.client.wait_for(3 * LONG, elsewhere).unwrap();
         site.pair.nodes[owner].power_cut().unwrap();
+        site.pair.nodes[1 - owner].until("crm status | grep node-off", LONG).unwrap();
         site.boot(owner);
     });
 
@@ -77,6 +69,15 @@ fn the_pages_and_the_records_are_true_afterwards() {
             node.ok(&format!("ip address add {}/24 dev eth{link}", node.address(link))).unwrap();
         }
         node.ok("! grep 'cannot work on this node.*bound' /var/log/crmd.log").unwrap();
+    });
+
+    site.trial("both lose power, and the standby returns first", |site, owner| {
+        site.pair.nodes.iter_mut().for_each(|node| node.power_cut().unwrap());
+        let cut = Instant::now();
+        site.boot(1 - owner);
+        let _ = site.pair.client.wait_write(cut, Duration::from_secs(56));
+        println!("{}", site.pair.nodes[1 - owner].run("crm status").unwrap().text);
+        site.boot(owner);
     });
 }
 
