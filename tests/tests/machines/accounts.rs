@@ -23,18 +23,6 @@ const ALERT_SERVICE: &str = "exec crm alerts serve >>/var/log/crmd.log 2>&1";
 fn the_pages_and_the_records_are_true_afterwards() {
     let mut site = Site::new();
 
-    site.trial("the owner's data disk hangs", |site, owner| {
-        site.pair.nodes[owner].stall_disk(1, true).unwrap();
-        let stalled = Instant::now();
-        let elsewhere = |ack: &crm_tests::machines::records::Acknowledgement| {
-            ack.sent > stalled && ack.node != NAMES[owner]
-        };
-        site.pair.client.wait_for(3 * LONG, elsewhere).unwrap();
-        site.pair.nodes[owner].power_cut().unwrap();
-        site.pair.nodes[1 - owner].until("crm status | grep node-off", LONG).unwrap();
-        site.boot(owner);
-    });
-
     site.trial("a former owner boots in isolation", |site, owner| {
         site.cut_power_of(owner);
         for (link, other) in
@@ -77,6 +65,18 @@ fn the_pages_and_the_records_are_true_afterwards() {
         site.boot(1 - owner);
         let _ = site.pair.client.wait_write(cut, Duration::from_secs(56));
         println!("{}", site.pair.nodes[1 - owner].run("crm status").unwrap().text);
+        site.boot(owner);
+    });
+
+    site.trial("the owner's data disk hangs", |site, owner| {
+        site.pair.nodes[owner].stall_disk(1, true).unwrap();
+        let stalled = Instant::now();
+        let elsewhere = |ack: &crm_tests::machines::records::Acknowledgement| {
+            ack.sent > stalled && ack.node != NAMES[owner]
+        };
+        site.pair.client.wait_for(3 * LONG, elsewhere).unwrap();
+        site.pair.nodes[owner].power_cut().unwrap();
+        site.pair.nodes[1 - owner].until("crm status | grep node-off", LONG).unwrap();
         site.boot(owner);
     });
 }
