@@ -39,7 +39,7 @@ pub enum FileFault {
     Replaced,
     /// It has lost its end, or has not been written to its end yet.
     Shortened,
-    /// Somebody has lifted its protection, and may have written to it.
+    /// It is no longer append-only, so another program may have written to it.
     Unprotected,
     /// It cannot be examined, for this reason.
     Unreadable(String),
