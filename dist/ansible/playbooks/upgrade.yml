@@ -25,9 +25,14 @@
         timeout: "{{ crm_timeout | default(300) }}"
       when: crm_is_node | bool
 
+    - name: Find the package manager
+      ansible.builtin.setup:
+        gather_subset: ["!all", "!min", pkg_mgr]
+      when: ansible_facts.pkg_mgr is not defined
+
     - name: Upgrade the package, which reloads the daemon
       ansible.builtin.package:
-        name: "{{ crm_wanted }}"
+        name: "{{ crm_wanted | crm.cluster.package_name(ansible_facts.pkg_mgr) }}"
         state: "{{ 'latest' if crm_wanted == 'crm' else 'present' }}"
         allow_downgrade: "{{ crm_wanted != 'crm' }}"
         update_cache: true

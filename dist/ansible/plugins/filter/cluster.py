@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -136,8 +137,13 @@ def reboot_order(hosts: Sequence[str], hostvars: Facts) -> list[dict[str, str]]:
     return [{"node": statuses[host]["node"], "through": order[it - 1]} for it, host in enumerate(order)]
 
 
+def package_name(package: str, manager: str) -> str:
+    """`crm=VERSION` is the spelling of apt. dnf knows that package only as `crm-VERSION`."""
+    return package if manager == "apt" else re.sub(r"^crm=", "crm-", package)
+
+
 class FilterModule:
     def filters(self) -> dict[str, Callable]:
         functions = [survey, founding_configuration, own_address, reboot_order]
-        functions += [volume_nodes, volume_command, volume_ports]
+        functions += [volume_nodes, volume_command, volume_ports, package_name]
         return {function.__name__: function for function in functions}

@@ -18,7 +18,7 @@ argument_specs:
         description: The text of that folder's crm.asc.
         type: str
       crm_package:
-        description: What to install on a machine without crm, such as crm=0.6.0.
+        description: What to install on a machine without crm, such as crm=0.7.0, with apt or dnf.
         type: str
         default: crm
       crm_firewall:

@@ -54,7 +54,7 @@
   block:
     - name: Install the package
       ansible.builtin.package:
-        name: "{{ crm_package }}"
+        name: "{{ crm_package | crm.cluster.package_name(ansible_facts.pkg_mgr) }}"
         update_cache: true
       # Automatic updates hold the package manager's lock, above all after a first boot.
       register: crm_installation
