@@ -1,6 +1,7 @@
 //! Follows one group through the events, and decides when an outage begins and ends.
 
 use super::intervention::Intervention;
+use super::moment::Moment;
 use super::{Interruption, Pace, RecordedState, Totals};
 use crate::availability::{Downtime, Stretch};
 use crm_collections::SortedSet;
@@ -21,25 +22,6 @@ const NOTICEABLE: Duration = Duration::from_secs(1);
 const AFTERMATH: Duration = Duration::from_secs(15);
 /// Lines of evidence kept for one interruption.
 const EVIDENCE_MAX: usize = 8;
-
-/// A point in time on both clocks.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Moment {
-    pub(super) wall: Duration,
-    pub(super) number: u64,
-}
-
-impl Moment {
-    fn before(self, span: Option<Span>) -> Moment {
-        let micros = span.map_or(0, |span| span.as_micros());
-        let wall = self.wall.saturating_sub(Duration::from_micros(micros));
-        Moment { wall, number: self.number.saturating_sub(micros) }
-    }
-
-    pub(super) fn since(self, earlier: Moment) -> Duration {
-        Duration::from_micros(self.number.saturating_sub(earlier.number))
-    }
-}
 
 /// A time in which no daemon may have watched the group. It was an outage if the group must be
 /// started afterwards.

@@ -1,6 +1,6 @@
 //! Decides whether an operator's command has ended an outage, or the cluster by itself.
 
-use super::group_log::Moment;
+use super::moment::Moment;
 use crm_core::data::status::event::{EventData, FenceCause};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

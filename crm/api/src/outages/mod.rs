@@ -6,6 +6,7 @@
 mod group_log;
 mod interruption;
 mod intervention;
+mod moment;
 mod pace;
 
 pub use interruption::Interruption;
@@ -15,7 +16,8 @@ use crate::StampedEvent;
 use crate::availability::Availability;
 use crm_collections::SortedMap;
 use crm_core::types::id::{GroupId, NodeId};
-use group_log::{GroupLog, Moment};
+use group_log::GroupLog;
+use moment::Moment;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -11,6 +11,7 @@ mod changes;
 mod checks;
 mod config;
 mod consequences;
+mod degraded;
 mod devices;
 mod groups;
 mod kind;
@@ -32,7 +33,8 @@ mod witness_store;
 
 pub use advice::steps_to_allow;
 pub use consequences::by_cause;
-pub use groups::{degradations, progress};
+pub use degraded::degradations;
+pub use groups::progress;
 pub use kind::ProblemKind;
 pub use needs::is_wanted_on;
 pub use quorum::lost_quorum;
