@@ -3,6 +3,7 @@
 use super::advice::find_node;
 use super::{ClusterProblem, ProblemInput, ProblemKind, quorum};
 use crate::served::is_silent;
+use crm_core::data::readiness::ReadinessFault;
 use crm_core::data::status::event::LinkFault;
 use crm_core::data::status::{GroupStatus, Warning};
 use crm_core::types::id::NodeId;
@@ -14,11 +15,17 @@ impl ClusterProblem {
         use ProblemKind as Kind;
         let (status, background) = (seen.status, seen.background);
         let is_away = find_node(status, node).is_some_and(is_silent);
+        let needs_reboot = status.readiness.get(node).is_some_and(|findings| {
+            findings.faults.iter().any(|it| matches!(it, ReadinessFault::NeedsReboot { .. }))
+        });
         let groups = || status.groups.iter().filter(|group| self.groups.contains(&group.id));
         let all_groups = |holds: &dyn Fn(&GroupStatus) -> bool| groups().all(holds);
         let lacks_copy = |group: &GroupStatus| {
             let shares_data = group.data.values().any(|it| it.peers.contains_key(node));
-            is_away && shares_data || group.stale_marks.contains_key(node)
+            let is_leaving = needs_reboot && group.owner.as_ref() == Some(node);
+            (is_away || needs_reboot) && shares_data
+                || is_leaving
+                || group.stale_marks.contains_key(node)
         };
 
         match &self.kind {
@@ -29,10 +36,11 @@ impl ClusterProblem {
             Kind::GroupFrozen(_) => is_away && all_groups(&lacks_copy),
             Kind::GroupMaybeDown(_)
             | Kind::GroupDown(_)
+            | Kind::GroupStopping(_)
             | Kind::GroupStarting(_)
             | Kind::GroupUnknown(_) => {
                 let ran_there = |group: &GroupStatus| {
-                    is_away && group.owner.as_ref() == Some(node)
+                    (is_away || needs_reboot) && group.owner.as_ref() == Some(node)
                         || background.interrupted_on.get(&group.id) == Some(node)
                 };
                 // The history may already have the start of some of them.

@@ -249,7 +249,8 @@ impl ProblemKind {
         }
     }
 
-    /// The node, if this is one of the stages from its failure to its return.
+    /// The node, if this is one of the stages from its failure to its return. A node that needs a
+    /// reboot gives up its groups and its copies, as a lost one does.
     #[must_use]
     pub fn absent_node(&self) -> Option<&NodeId> {
         match self {
@@ -259,7 +260,8 @@ impl ProblemKind {
             | Self::NodeUnseen(node)
             | Self::NodeLeft(node)
             | Self::NodeJoining(node)
-            | Self::NodeNotVoting(node) => Some(node),
+            | Self::NodeNotVoting(node)
+            | Self::NodeUnfit { node, fault: ReadinessFault::NeedsReboot { .. } } => Some(node),
             _ => None,
         }
     }

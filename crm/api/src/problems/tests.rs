@@ -816,6 +816,20 @@ fn a_lost_node_comes_first_and_its_consequences_follow_it() {
 }
 
 #[test]
+fn a_node_that_needs_a_reboot_explains_the_lack_of_a_successor_but_no_other_fault_does() {
+    use crm_core::data::readiness::{NodeFindings, ReadinessFault};
+    let cause = |fault| {
+        let mut status = status(vec![running("web", "alpha", unable(Obstacle::Standby))]);
+        let findings = NodeFindings { faults: vec![fault], ..NodeFindings::default() };
+        status.readiness.insert("beta".into(), findings);
+        let alone = found(&status).into_iter().find(|it| it.kind.code() == "no-other-node");
+        alone.expect("no successor").follows_from
+    };
+    assert_eq!(cause(ReadinessFault::NeedsReboot { reason: String::new() }), Some("beta".into()));
+    assert_eq!(cause(ReadinessFault::Overdue), None);
+}
+
+#[test]
 fn no_takeover_is_announced_to_a_stale_copy() {
     let mut status = status(vec![running("db", "beta", able("alpha"))]);
     status.nodes[1].state = NodeState::Dead;
