@@ -42,6 +42,9 @@ pub(super) struct History {
     is_first_check: bool,
     /// The requests of clients.
     pub(super) io: Stalls,
+    io_checked: Option<Duration>,
+    /// Half the time between the check that first saw the open requests and the one before it.
+    io_unseen: Duration,
     /// DRBD's requests to this node's disk.
     disk: Stalls,
     peer_lost: Option<Duration>,
@@ -163,7 +166,12 @@ impl History {
 
     /// For how long clients have waited, if the volume counts as hanging.
     pub(super) fn io_hangs(&mut self, resource: &Resource) -> Option<Duration> {
-        Some(self.io.observe(io_counters(resource), self.now)).filter(|it| *it >= HANGS_AFTER)
+        let seen = self.io.observe(io_counters(resource), self.now);
+        let before = self.io_checked.replace(self.now).unwrap_or(self.now);
+        if seen.is_zero() {
+            self.io_unseen = (self.now.saturating_sub(before) / 2).min(HANGS_AFTER);
+        }
+        (seen >= HANGS_AFTER).then_some(seen + self.io_unseen)
     }
 
     pub(super) fn disk_hangs(&mut self, resource: &Resource) -> bool {
@@ -255,20 +263,25 @@ pub(super) mod tests {
     fn io_hangs_only_while_requests_are_open_and_nothing_moves() {
         let mut history = History::default();
         for (second, pending, written, hangs) in [
-            (0, 0, 8, false),
-            (10, 0, 8, false),
-            (20, 3, 8, false),
-            (30, 3, 16, false),
-            (31, 3, 16, false),
-            (40, 5, 16, true),
-            (42, 1, 24, false),
+            (0, 0, 8, None),
+            (10, 0, 8, None),
+            (20, 3, 8, None),
+            (30, 3, 16, None),
+            (31, 3, 16, None),
+            // It began between the checks at 20 s and at 30 s.
+            (40, 5, 16, Some(15)),
+            (42, 1, 24, None),
         ] {
             let mut volume = Volume::default();
             volume.statistics.upper_pending = Some(pending);
             volume.statistics.written_kib = Some(written);
             history.now = Duration::from_secs(second);
             let resource = Resource { volumes: [(0, volume)].into(), ..Resource::default() };
-            assert_eq!(history.io_hangs(&resource).is_some(), hangs, "at {second} s");
+            assert_eq!(
+                history.io_hangs(&resource),
+                hangs.map(Duration::from_secs),
+                "at {second} s"
+            );
         }
     }
 
