@@ -406,7 +406,9 @@ mod inside {
         nix::fcntl::fcntl(&file, nix::fcntl::FcntlArg::F_SETLK(&lock)).expect("locked");
 
         tool("systemctl stop good");
-        assert!(good.run("status").code(1).has_line("attribute busy certbot is at work"));
+        let waiting = good.run("status").code(1);
+        assert!(waiting.has_line("attribute busy certbot is at work"));
+        assert!(waiting.has_line("attribute frozen good was stopped while certbot is at work"));
         drop(file);
         tool("umount /var/lib");
         good.run("status").code(7);

@@ -28,7 +28,9 @@ pub(super) fn status(call: &Call, manager: &mut Manager, name: &str) -> Outcome 
         && let Some(program) = upkeep::program_at_work()
     {
         call.channel.attribute("busy", format!("{program} is at work"));
-        return Err(Failure::generic(format!("{name} was stopped while {program} is at work")));
+        let reason = format!("{name} was stopped while {program} is at work");
+        call.channel.attribute("frozen", &reason);
+        return Err(Failure::generic(reason));
     }
     match state {
         State::Runs => {
