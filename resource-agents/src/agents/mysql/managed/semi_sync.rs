@@ -24,6 +24,12 @@ const UNACKNOWLEDGED: Marker = Marker("unacknowledged");
 const UNACKNOWLEDGED_FIELD: &str = "Rpl_semi_sync_master_no_tx";
 /// Exists while commits wait for the replica.
 pub(super) const WAITS: Marker = Marker("waits");
+/// The server's count of acknowledged commits, while a slow statement waits for the replica.
+const ACKNOWLEDGED: Marker = Marker("acknowledged");
+/// A shorter wait for an acknowledgement is normal.
+const PATIENCE: Duration = Duration::from_millis(500);
+/// How long a wait may have lasted before a check saw it. The rest is the statement's own work.
+const UNSEEN_MAX: Duration = Duration::from_secs(5);
 /// A longer wait for the log's lock means that commits already wait for the replica.
 const LOCK_TIME: Duration = Duration::from_secs(1);
 
@@ -101,6 +107,7 @@ pub(super) fn report(call: &Call, state: &ServerState) -> bool {
     if !is_waiting(state) {
         return false;
     }
+    report_hang(call, state);
     let has_other_replica = state.0.number("Rpl_semi_sync_master_clients") > Some(1);
     if has_other_replica {
         let warning = "several replicas acknowledge commits, so turn `rpl_semi_sync_slave_enabled` off on those outside the cluster";
@@ -117,4 +124,20 @@ pub(super) fn report(call: &Call, state: &ServerState) -> bool {
     let awaited = others.next().filter(|_| is_reliable).unwrap_or("?");
     call.channel.report(|it| it.awaits = Some(vec![awaited.to_owned()]));
     is_reliable
+}
+
+/// Reports the server as frozen while a commit waits, and the replica acknowledges none.
+fn report_hang(call: &Call, state: &ServerState) {
+    let statement = Duration::from_millis(state.0.number("unconfirmed_ms").unwrap_or(0));
+    if statement < PATIENCE {
+        return ACKNOWLEDGED.clear(call);
+    }
+
+    let seen = ACKNOWLEDGED.unchanged_for(call, state.0.text("Rpl_semi_sync_master_yes_tx"));
+    if seen >= PATIENCE {
+        let waited = statement.min(seen + UNSEEN_MAX);
+        call.channel.attribute("frozen", "commits wait for the replica");
+        call.channel.report(|it| it.frozen_ms = waited.as_millis().try_into().ok());
+    }
+    call.channel.attribute("recheck_ms", PATIENCE.as_millis());
 }

@@ -21,7 +21,9 @@ const QUERY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 's
     'slave_type_conversions', 'slave_run_triggers_for_rbr', 'encrypt_binlog', \
     'log_bin_compress', 'relay_log_index') OR Variable_name LIKE 'replicate%'; \
     SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Binlog_snapshot|Rpl_semi_sync_master)'; \
-    SELECT COUNT(*) AS blocked FROM information_schema.PROCESSLIST \
+    SELECT COUNT(*) AS blocked /*M! , (SELECT FLOOR(MAX(TIME_MS)) \
+    FROM information_schema.PROCESSLIST WHERE STATE LIKE '%semi-sync ACK%') AS unconfirmed_ms */ \
+    FROM information_schema.PROCESSLIST \
     WHERE TIME > 5 AND STATE RLIKE 'free space|(backup|commit|global read) lock'; \
     /*M! SHOW ALL SLAVES STATUS */";
 /// The primary cannot send its log from the replica's position.
