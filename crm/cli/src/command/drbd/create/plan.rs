@@ -17,6 +17,8 @@ use std::path::Path;
 
 /// DRBD takes 127 bytes, and those include the directory of the link.
 const FILE_PATH_MAX: usize = 100;
+/// That of `crm web`, which may be started later.
+const WEB_PORT: u16 = 7790;
 
 /// The requests for the two nodes. The local node comes first.
 pub(super) fn wishes(
@@ -146,7 +148,8 @@ pub(super) fn new(
 
     let minor = (0..u32::MAX).find(|it| found.iter().all(|node| !node.used_minors.contains(it)));
     let mut ports = args.port.map_or(FIRST_PORT..=u16::MAX, |port| port..=port);
-    let port = ports.find(|it| found.iter().all(|node| !node.used_ports.contains(it)));
+    let is_free = |port: &u16| found.iter().all(|node| !node.used_ports.contains(port));
+    let port = ports.find(|it| is_free(it) && (*it != WEB_PORT || args.port.is_some()));
     let (minor, port) = minor.zip(port).ok_or("that port is in use; leave out --port")?;
 
     // By custom, the first link is the clients' network.
