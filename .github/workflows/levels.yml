@@ -22,7 +22,9 @@ jobs:
           - simulation
           - namespaces
           - upgrade
+          - campaign
           - machines
+          - package
           - fuzz
           - standbys
           - stalls
@@ -32,7 +34,9 @@ jobs:
           - page
           - stores
           - postgresql
-          - long
+          - simulation-long
+          - campaign-machines
+          - accounts
           - machines-long
           - storage
           - ansible

@@ -1,8 +1,6 @@
 # shellcheck shell=bash
 # The levels of tests/run, and the steps that they and the tiers consist of.
 
-levels=(lints unit simulation namespaces upgrade machines fuzz load standbys stalls operator imports replicas page stores postgresql long machines-long
-    storage drbd-9 ansible debian-13 aarch64 release)
 # The release from which a rolling upgrade works. What the others have stored is in tests/stored.
 previous_release=d915a3cf
 
@@ -99,13 +97,12 @@ enumerations() { cargo test --test integration -- two_groups_on_two_nodes a_samp
 
 unit() {
     unit_packages
-    lints
     unit_tests
 }
 
 fuzz() {
     need g++ c++
-    tests/fuzz --seconds "${1:-10}"
+    tests/fuzz --seconds 30
 }
 
 # ---------------------------------------------------------------- the simulator
@@ -119,18 +116,22 @@ short_simulation() { cargo run --quiet --bin crm-sim -- --seeds 1; }
 simulation() {
     # A number of seeds and no time, so that a busy machine tests as much as a quiet one.
     simulator --seeds "${CRM_SEEDS:-20}"
+    random_operators "${CRM_SEEDS:-20}"
     simulator_tests
 }
 
-long() {
+# random_operators SEEDS   each seed has a hundred steps
+random_operators() {
     local operator
+    for operator in operator requires replicated postgresql proxy; do
+        simulator --directed "random-$operator" --from "${CRM_SEED:-97000}" --seeds "$1"
+    done
+}
+
+simulation-long() {
     simulator --time 300
     cargo test --profile campaign -p crm-core --test integration -- --ignored --nocapture --test-threads=1 placement_enumeration:: edit_enumeration::
-    # 100,000 steps
-    for operator in operator requires replicated postgresql proxy; do
-        simulator --directed "random-$operator" --from "${CRM_SEED:-97000}" --seeds 200
-    done
-    fuzz 60
+    random_operators 200
 }
 
 # ---------------------------------------------------------------- real daemons in namespaces
@@ -160,9 +161,19 @@ landing_nodes() {
 
 namespaces() {
     namespaces_packages
-    servers
+    part servers servers
     use_optimised_program
-    nodes
+    # The test harness prints each test's time only with this variable, which the compiler must not see.
+    part nodes cargo test --config "target.'cfg(unix)'.runner = ['env', 'RUSTC_BOOTSTRAP=1']" --test namespaces -- \
+        --test-threads=5 -Z unstable-options --report-time
+}
+
+# The four databases side by side.
+campaign() {
+    namespaces_packages
+    use_optimised_program
+    scratch_in_memory
+    nodes --ignored --nocapture i8_campaign_
 }
 
 has_history() { tests/released "$previous_release" --there; }
@@ -201,37 +212,36 @@ operator() {
 
 imports() {
     node_packages
-    need pacemaker-cli-utils crm_simulate keepalived keepalived resource-agents /usr/lib/ocf/resource.d/heartbeat \
-        redis-server redis-server mariadb-server mariadbd mariadb-backup mbstream nftables nft
+    need pacemaker-cli-utils crm_simulate keepalived keepalived resource-agents /usr/lib/ocf/resource.d/heartbeat
     cargo test --test integration -- --ignored --nocapture every_option:: pacemaker_placement::
-    nodes --ignored --nocapture imported_files redis:: mariadb::
+    nodes --ignored --nocapture imported_files
     use_optimised_program
     nodes --ignored --nocapture keepalived_handover::
 }
 
 replicas() {
     namespaces_packages
-    need resource-agents /usr/lib/ocf/resource.d/heartbeat redis-server redis-server mariadb-server mariadbd nftables nft tini tini
     CRM_MYSQLD=$(conda_program mysql-server 8.0 mysqld)
     CRM_RELEASED=$(tests/released "$previous_release")
     export CRM_MYSQLD CRM_RELEASED
     use_optimised_program
-    part debian-12 nodes --ignored --nocapture replica_faults:: a_planned_move_loses_nothing mysql_sessions::
+    part agents nodes --ignored --nocapture redis:: mariadb:: a_planned_move_loses_nothing mysql_sessions::
+    part faults nodes --ignored --nocapture campaign:: --skip i8_campaign_ --skip channels::
     need systemd /lib/systemd/systemd dbus dbus-daemon rsync rsync jq jq
     part whole-server tests/debian/whole-server-mysql "$CRM_PROGRAM" "$CRM_MYSQLD"
     need mmdebstrap mmdebstrap
-    part debian-13 days_in_debian_13 ordinary_days
-    CRM_REDIS=valkey part valkey days_in_debian_13 ordinary_days_on_redis
+    part debian-13 in_debian_13 i8_campaign_
+    CRM_REDIS=valkey part valkey in_debian_13 i8_campaign_on_redis
 }
 
-# days_in_debian_13 FILTER
-days_in_debian_13() {
+# in_debian_13 FILTER
+in_debian_13() {
     cargo test --config "target.'cfg(unix)'.runner = ['$PWD/tests/in-debian-13']" --test namespaces -- \
         --ignored --nocapture --test-threads=3 "$1"
 }
 
 page() {
-    quick_packages
+    namespaces_packages
     need chromium-driver chromedriver prometheus promtool apache2-utils htpasswd
     cargo build --bins
     part browser tests/debian/status-page
@@ -249,8 +259,6 @@ postgresql() {
     local version
     for version in 13 14 15 16 17 18; do part "version-$version" tests/postgresql-versions "$version"; done
     part procedures nodes --ignored --nocapture postgresql::procedures postgresql::large
-    part soak nodes --ignored --nocapture postgresql::served::i8_soak
-    part ordinary-days nodes --ignored --nocapture postgresql::ordinary_days::
 }
 
 stores() {
@@ -262,7 +270,12 @@ stores() {
     nodes --include-ignored --nocapture witness_store
 }
 
-ansible() {
+package() { ansible_scenarios postgresql; }
+
+ansible() { ansible_scenarios three-nodes proxy witness; }
+
+# ansible_scenarios NAME...
+ansible_scenarios() {
     namespaces_packages
     machine_packages
     ansible_packages
@@ -270,7 +283,7 @@ ansible() {
     optimised
     dist/build-deb "$target/ansible/crm.deb"
     local scenario
-    for scenario in three-nodes proxy postgresql witness; do
+    for scenario; do
         part "$scenario" tests/ansible/run "$target/ansible/crm.deb" "$scenario"
     done
 }
@@ -296,16 +309,39 @@ machine_tests() {
     for name in $names; do part "$name" cargo test --test machines -- --include-ignored --nocapture --exact "$name"; done
 }
 
+# The long tests that are part of the gate.
+gate_machine_tests=(the_page_leads_to_a_row_that_survives_a_power_cut r46_the_standby_takes_over_early_and_the_old_owner_rejoins
+    r45_an_operator_moves_the_group_off_a_disk_that_hangs)
+
 machines() {
+    tests/machines/prepare fresh
     prepare_machines
-    cargo test --test machines -- "$@"
+    part short cargo test --test machines
+    machine_tests "${gate_machine_tests[@]}"
+    CRM_FAULTS=20 machine_tests i8_campaign_on_drbd
 }
 
-database_on_drbd() { machines --nocapture takeover::; }
+database_on_drbd() {
+    prepare_machines
+    cargo test --test machines -- --nocapture takeover::
+}
+
+campaign-machines() {
+    tests/machines/prepare services
+    prepare_machines
+    machine_tests _campaign_
+}
+
+accounts() {
+    need prometheus-alertmanager prometheus-alertmanager
+    tests/machines/prepare services
+    prepare_machines
+    machine_tests accounts::
+}
 
 machines-long() {
     need resource-agents /usr/lib/ocf/resource.d/heartbeat etcd-server etcd openssl openssl
-    need sbd sbd fence-agents fence_sbd prometheus-alertmanager prometheus-alertmanager
+    need sbd sbd fence-agents fence_sbd
     tests/machines/prepare servers
     tests/machines/prepare services
     tests/machines/prepare postgresql
@@ -316,7 +352,8 @@ machines-long() {
     tests/machines/prepare wiki
     note "the tests that need DRBD 9 are left to the level drbd-9"
     prepare_machines
-    machine_tests --ignored --skip ansible:: --skip drbd9:: --skip storage:: --skip stalls:: --skip clean_reboots::
+    machine_tests --ignored --skip ansible:: --skip drbd9:: --skip storage:: --skip stalls:: --skip clean_reboots:: \
+        --skip campaign:: "${gate_machine_tests[@]/#/--skip=}"
 }
 
 stalls() {

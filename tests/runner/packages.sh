@@ -44,7 +44,8 @@ quick_packages() {
 namespaces_packages() {
     quick_packages
     need apache2 apache2 systemd /lib/systemd/systemd fence-agents fence_redfish sbd sbd openipmi ipmi_sim ipmitool ipmitool \
-        samba smbd smbclient smbclient redis-server redis-server haproxy haproxy prometheus-alertmanager prometheus-alertmanager
+        samba smbd smbclient smbclient redis-server redis-server haproxy haproxy prometheus-alertmanager prometheus-alertmanager \
+        tini tini
     compgen -G '/usr/lib/*/samba/vfs/syncops.so' >/dev/null || need samba-vfs-modules syncops.so
 }
 

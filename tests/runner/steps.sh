@@ -15,10 +15,10 @@ step() {
     [ ${#failed_parts[@]} = 0 ] || die "these parts of $1 failed: ${failed_parts[*]}"
 }
 
-# part NAME COMMAND...   runs one part of a step that takes hours. After a failure the step goes on, and fails at its end.
+# part NAME COMMAND...   runs one part of a long step. After a failure the step goes on, and fails at its end.
 # The file CRM_PASSED_PARTS lists the parts that have passed, so that `tests/run all` can resume within a level.
 part() {
-    local name=$1 passed=${CRM_PASSED_PARTS:-/dev/null}
+    local name=$1 began=$SECONDS passed=${CRM_PASSED_PARTS:-/dev/null}
     shift
     if grep -qsxF "$name" "$passed"; then
         note "$name has passed earlier"
@@ -27,6 +27,7 @@ part() {
 
     say "$name (at $SECONDS s)"
     if "$@"; then echo "$name" >>"$passed"; else failed_parts+=("$name"); fi
+    say "$name took $((SECONDS - began)) s"
 }
 
 # start_job NICENESS STEP   runs a step in the background

@@ -1,12 +1,12 @@
 //! Laboratories that test the product from outside.
 
+pub mod campaign;
 pub mod data_guard;
 pub mod layouts;
 pub mod machines;
 #[cfg(test)]
 mod manual;
 pub mod namespaces;
-pub mod ordinary_days;
 pub mod postgresql;
 pub mod prometheus;
 pub mod proxy_pair;

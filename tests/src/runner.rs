@@ -60,46 +60,66 @@ fn the_readme_describes_exactly_the_levels_that_exist() {
     assert_eq!(described, levels);
 }
 
+#[test]
+fn the_files_that_the_levels_name_exist() {
+    let script = "source tests/runner/all.sh; \
+        for level in $(levels_of gate; levels_of long); do files_of $level; done";
+    let files = Command::new("bash").current_dir(root()).args(["-ec", script]).output().unwrap();
+    let files = String::from_utf8(files.stdout).unwrap();
+    assert!(files.contains("crm/import\n") && files.contains("Cargo.toml\n"), "{files}");
+    files.lines().for_each(|file| assert!(root().join(file).exists(), "{file}"));
+}
+
 /// Stand-ins for the levels. `first` and one part of `third` fail until `target/repaired` exists.
-const STAND_IN_LEVELS: &str = "levels=(first second third)
+const STAND_IN_LEVELS: &str = "previous_release=HEAD
 call() { echo $1 >>target/calls; }
 broken() { call $1; test -e target/repaired; }
 first() { broken first; echo finished; }
-second() { call second; }
+second() { call second; echo 'test slow::one ... ok <90.000s>'; }
 third() { part a call a; part b broken b; part c call c; }
+fourth() { call fourth; }
 ";
 
-/// Returns whether the run passed, the levels that it ran, and the first two columns of its table.
-fn run_all(tree: &Path) -> (bool, String, Vec<String>) {
-    let mut run = Command::new(tree.join("tests/run"));
-    let output = run.arg("all").env_remove("CARGO_TARGET_DIR").output().unwrap();
-    let calls = std::fs::read_to_string(tree.join("target/calls")).unwrap();
+/// Returns whether the run passed, the levels and parts that it ran, and its table.
+fn run(tree: &Path, tier: &str) -> (bool, String, String) {
     std::fs::write(tree.join("target/calls"), "").unwrap();
+    let mut run = Command::new(tree.join("tests/run"));
+    let output = run.arg(tier).env_remove("CARGO_TARGET_DIR").output().unwrap();
+    let calls = std::fs::read_to_string(tree.join("target/calls")).unwrap();
 
-    let printed = String::from_utf8(output.stdout).unwrap();
-    let rows = printed.lines().filter(|line| line.ends_with(".log"));
-    let rows = rows.map(|row| row.split_whitespace().take(2).collect::<Vec<_>>().join(" "));
-    (output.status.success(), calls, rows.collect())
+    let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
+    (output.status.success(), words(&calls), words(&String::from_utf8(output.stdout).unwrap()))
 }
 
 #[test]
-fn all_goes_on_after_a_failure_and_repeats_only_what_has_not_passed_with_these_sources() {
+fn a_run_goes_on_after_a_failure_and_repeats_only_what_has_not_passed_with_its_files() {
     let directory = tempfile::tempdir().unwrap();
     let tree = directory.path();
+    let write = |file: &str, text: &str| std::fs::write(tree.join(file), text).unwrap();
     let mut copy = Command::new("cp");
     copy.current_dir(root()).args(["-r", "--parents", "tests/run", "tests/runner"]).arg(tree);
     assert!(copy.status().unwrap().success());
-    std::fs::write(tree.join("tests/runner/levels.sh"), STAND_IN_LEVELS).unwrap();
+    write("tests/runner/levels.sh", STAND_IN_LEVELS);
+    write("tests/runner/gate-levels.txt", "first one\nsecond one two\nthird one\n");
+    write("tests/runner/long-levels.txt", "fourth two\n");
+    let release = "mkdir target; touch one two; git init -q; git add one two; \
+        git -c user.name=test -c user.email=test@example.org commit -qm release";
+    assert!(
+        Command::new("sh").current_dir(tree).args(["-ec", release]).status().unwrap().success()
+    );
 
-    let (passed, calls, rows) = run_all(tree);
-    assert_eq!((passed, calls.as_str()), (false, "first\nsecond\na\nb\nc\n"));
-    assert_eq!(rows, ["first FAILED", "second passed", "third FAILED"]);
+    let (passed, calls, table) = run(tree, "all");
+    assert_eq!((passed, calls.as_str()), (false, "first second a b c"));
+    for row in ["first FAILED", "second passed", "1.5 slow::one", "third FAILED"] {
+        assert!(table.contains(row), "{table}");
+    }
 
-    std::fs::write(tree.join("target/repaired"), "").unwrap();
-    let (passed, calls, rows) = run_all(tree);
-    assert_eq!((passed, calls.as_str()), (true, "first\nb\n"));
-    assert_eq!(rows, ["first passed", "second passed", "third passed"]);
+    write("target/repaired", "");
+    let (passed, calls, _) = run(tree, "all");
+    assert_eq!((passed, calls.as_str()), (true, "first b"));
+    assert_eq!(run(tree, "long").1, "", "its file is that of the release");
 
-    std::fs::write(tree.join("new.rs"), "").unwrap();
-    assert_eq!(run_all(tree).1, "first\nsecond\na\nb\nc\n");
+    write("two", "changed");
+    assert_eq!([run(tree, "all").1, run(tree, "long").1], ["second", "fourth"]);
+    assert_eq!(run(tree, "long").1, "");
 }

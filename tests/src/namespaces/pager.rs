@@ -1,6 +1,7 @@
 //! The alert service on every node, and a recipient that writes each alert into a file.
 
 use super::Laboratory;
+use crate::campaign::Alerts;
 use crm_collections::SortedMap;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
@@ -65,6 +66,19 @@ impl Pager {
             })
         };
         std::fs::read_to_string(file(lab)).unwrap_or_default().lines().filter_map(page).collect()
+    }
+
+    #[must_use]
+    pub fn alerts(lab: &Laboratory) -> Alerts {
+        let mut alerts = Alerts::default();
+        for Page { key, state, .. } in Pager::pages(lab) {
+            alerts.open.retain(|open| *open != key);
+            if state == "firing" {
+                alerts.fired.push(key.clone());
+                alerts.open.push(key);
+            }
+        }
+        alerts
     }
 
     /// Starts the service on each node that is up and has none, as systemd would.

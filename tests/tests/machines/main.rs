@@ -1,11 +1,10 @@
 //! Virtual machines: the laboratory's own tests, then the product in it. `tests/run machines` prepares what
 //! they need and runs them.
 
-mod accounts;
 mod administration;
 mod ansible;
 mod boot;
-mod both_active;
+mod campaign;
 mod clean_reboots;
 mod container;
 mod debian;
@@ -25,14 +24,12 @@ mod linbit;
 mod line_writer;
 mod machine_faults;
 mod mariadb_fixture;
-mod mariadb_pair;
 mod minimal_nodes;
 mod pacemaker_handover;
 mod pacemaker_pair;
 mod pair;
 mod postgresql;
 mod proxy_pair;
-mod random_faults;
 mod reboot;
 mod recorded_pair;
 mod resource_files;

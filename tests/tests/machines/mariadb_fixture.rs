@@ -49,8 +49,6 @@ done | mariadb --no-defaults --skip-ssl -h $1 -P $2 -u client -N --unbuffered --
 pub(crate) struct Shop {
     /// Of its group.
     pub(crate) name: &'static str,
-    /// Where its volume is mounted.
-    pub(crate) volume: &'static str,
     pub(crate) address: &'static str,
     pub(crate) port: u16,
 }

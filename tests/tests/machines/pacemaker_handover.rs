@@ -8,7 +8,7 @@ use crate::mariadb_fixture::Shop;
 use crate::pacemaker_pair::{PacemakerPair, wait};
 use crate::pair::SERVICE;
 
-const DB: Shop = Shop { name: "db", volume: "/srv", address: SERVICE, port: 3306 };
+const DB: Shop = Shop { name: "db", address: SERVICE, port: 3306 };
 
 /// Fewer heartbeats leave the emulated processors to the agents.
 const SLOW_HEARTBEAT: &str =

@@ -7,7 +7,7 @@ use crm_tests::machines::{Laboratory, Machine, Specification};
 use std::time::Duration;
 
 const LONG: Duration = Duration::from_secs(600);
-const SHOP: Shop = Shop { name: "db", volume: "/srv/db", address: "10.9.0.100", port: 3306 };
+const SHOP: Shop = Shop { name: "db", address: "10.9.0.100", port: 3306 };
 
 const CLUSTER: &str = "cluster: shop
 nodes:

@@ -9,7 +9,7 @@ use crate::layout;
 use crate::mariadb_fixture::{self, Shop};
 use crate::minimal_nodes::{ALL_GOOD, LONG, Light, Parts, SERVICE};
 
-const SHOP: Shop = Shop { name: "db", volume: "/data1", address: SERVICE, port: 3306 };
+const SHOP: Shop = Shop { name: "db", address: SERVICE, port: 3306 };
 const SYSTEM_DISK: usize = 0;
 const DATA_DISK: usize = 1;
 const OWNER: usize = 0;

@@ -39,7 +39,7 @@ fn i8_database_on_drbd_loses_no_acknowledged_row_when_its_machine_dies() {
     let configuration = &layout::database(HEARTBEAT, DEVICE);
     let parts = Parts { nodes: 2, memory: 320, volumes: 1, disk: 80, client, configuration };
     let mut light = Light::new(&parts, mariadb_fixture::fill);
-    let db = Shop { name: "db", volume: "/data1", address: SERVICE, port: 3306 };
+    let db = Shop { name: "db", address: SERVICE, port: 3306 };
     // DRBD would notice by itself after half a minute, rows under way or not: what ends the connection is the proof.
     // Only this connection gets these timeouts, because each attempt at a later handshake would take as long.
     for node in &mut light.nodes {

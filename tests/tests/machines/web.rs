@@ -83,7 +83,7 @@ fn i8_the_web_layout_with_tomcat_goes_on_after_a_move_and_a_power_cut() {
     let configuration = &layout::web(HEARTBEAT, DEVICE);
     let parts = Parts { nodes: 2, memory: 896, volumes: 1, disk: 160, client, configuration };
     let mut light = Light::of(Specification::servers, &parts, fill);
-    let db = Shop { name: "db", volume: "/data1", address: SERVICE, port: 3306 };
+    let db = Shop { name: "db", address: SERVICE, port: 3306 };
     // It started where there was a quorum first.
     light
         .node("alpha")

@@ -119,7 +119,7 @@ fn a_crashed_primary_is_replaced_and_rejoins() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn r29_a_replica_that_refuses_stale_reads_is_promoted_unless_it_loses_its_data() {
     let lab = pair_with(NO_STALE_READS, "");
     fails_over(&lab, "crash", "beta", || {
@@ -174,7 +174,7 @@ fn r29_after_a_failed_promotion_the_role_returns_to_the_former_primary_with_its_
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn r29_a_failed_promotion_loses_nothing_even_if_the_former_primary_could_not_save() {
     let lab = pair();
     let (alpha, beta) = (lab.node("alpha"), lab.node("beta"));
@@ -200,7 +200,7 @@ fn fail_promotion(lab: &Laboratory) {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn a_busy_primary_is_kept_and_a_hung_one_is_replaced_without_fencing() {
     let lab = pair();
     let servers = || ["alpha", "beta"].map(|node| pids(&lab, node, "redis-server"));
@@ -222,7 +222,7 @@ fn a_busy_primary_is_kept_and_a_hung_one_is_replaced_without_fencing() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn a_replica_behind_a_slow_link_is_a_risk_until_it_has_caught_up() {
     let lab = pair();
     let beta = lab.node("beta");
@@ -278,7 +278,7 @@ fn r39_a_node_that_went_back_in_time_is_not_promoted_until_an_operator_confirms_
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn the_data_survive_a_switchover_a_power_cut_a_reboot_and_a_cut_link() {
     let mut lab = pair();
     fails_over(&lab, "switchover", "beta", || {
@@ -315,7 +315,7 @@ fn the_data_survive_a_switchover_a_power_cut_a_reboot_and_a_cut_link() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn the_service_returns_after_a_restart_a_stop_and_a_boot_of_all_nodes() {
     let mut lab = pair();
     let returns = |lab: &Laboratory, what: &str| {
@@ -354,7 +354,7 @@ fn the_data_position_is_in_no_key_and_outlasts_flushall() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn a_replica_whose_position_key_is_gone_counts_and_takes_over() {
     // Such a server keeps its position in a key and cannot pause its writes, like Redis 6.0.
     let mut lab = pair_with("rename-command FUNCTION \"\"\nrename-command CLIENT \"\"\n", "");
@@ -406,7 +406,7 @@ fn a_server_that_exits_or_refuses_the_agent_fails_its_start_with_its_own_message
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn a_rejoin_keeps_the_old_data_and_a_new_password_needs_only_a_restart() {
     let lab = pair();
     lab.node("alpha").crm(&["service", "rejoin", "kv", "beta", "--yes"]);

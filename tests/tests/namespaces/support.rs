@@ -1,6 +1,7 @@
 //! Configurations and waits that several tests share.
 
 use crm_core::data::status::{NodeState, Status};
+pub(crate) use crm_tests::campaign::setting;
 use crm_tests::namespaces::{Laboratory, Node};
 use std::fmt::Display;
 use std::io::Write;
@@ -152,11 +153,6 @@ pub(crate) fn decisions(status: &Status) -> String {
 pub(crate) fn pids(lab: &Laboratory, node: &str, program: &str) -> Vec<String> {
     let found = lab.node(node).run("pgrep", &["-x", program]).stdout;
     found.lines().map(|line| line.trim().to_owned()).collect()
-}
-
-/// A number from the environment, for the length or the seed of a soak.
-pub(crate) fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 
 /// A takeover without fencing is final at once, however soon the owner returns.

@@ -113,7 +113,15 @@ impl GuardedPair {
         })
     }
 
-    fn run(&mut self, node: usize, command: &str) -> std::result::Result<super::Output, String> {
+    /// One attempt.
+    ///
+    /// # Errors
+    /// When the node does not answer.
+    pub fn run(
+        &mut self,
+        node: usize,
+        command: &str,
+    ) -> std::result::Result<super::Output, String> {
         let node = &mut self.nodes[node];
         // After a reset, the old shell is gone.
         while node.wait_reset(Duration::from_millis(1)).is_ok() {}

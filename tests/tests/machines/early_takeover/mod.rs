@@ -2,9 +2,9 @@
 //! `plain` is a group without `early_takeover`.
 
 mod before_promotion;
+mod campaign;
 mod early;
 mod not_early;
-mod random_faults;
 
 use std::time::{Duration, Instant};
 

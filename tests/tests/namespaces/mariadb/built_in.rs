@@ -31,7 +31,7 @@ fn i8_an_empty_replica_gets_a_copy_and_takes_over_with_every_order() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn i8_maintenance_on_a_replica_costs_nothing_but_a_write_of_its_own_is_kept_aside() {
     for settings in ["", "gtid_strict_mode=1\nlog_slave_updates=1\n"] {
         let pair = Pair::serving(ASYNCHRONOUS, settings);
@@ -62,7 +62,7 @@ fn i8_maintenance_on_a_replica_costs_nothing_but_a_write_of_its_own_is_kept_asid
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn a_planned_move_waits_until_the_replica_has_applied_a_job_that_has_just_arrived() {
     let pair = Pair::serving(ASYNCHRONOUS, "");
     let job =
@@ -84,7 +84,7 @@ fn a_planned_move_waits_until_the_replica_has_applied_a_job_that_has_just_arrive
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i8_with_sync_required_a_commit_waits_and_one_that_was_released_ends_the_failover() {
     let pair = Pair::serving(Agent::BuiltIn(SyncMode::Required), "");
     pair.wait_status("no problems");
@@ -112,7 +112,7 @@ fn i8_with_sync_required_a_commit_waits_and_one_that_was_released_ends_the_failo
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i8_a_replica_stops_counting_until_it_has_a_group_of_commits_that_was_released() {
     let grouping = "binlog_commit_wait_count=3\nbinlog_commit_wait_usec=1000000\n";
     let pair = Pair::serving(Agent::BuiltIn(SyncMode::Required), grouping);
@@ -144,7 +144,7 @@ fn i8_a_replica_stops_counting_until_it_has_a_group_of_commits_that_was_released
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i8_a_primary_that_was_shut_down_by_hand_keeps_its_role_if_the_replica_lacks_its_end() {
     let pair = Pair::serving(Agent::BuiltIn(SyncMode::Required), "");
     pair.wait_status("no problems");
@@ -162,7 +162,7 @@ fn i8_a_primary_that_was_shut_down_by_hand_keeps_its_role_if_the_replica_lacks_i
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn a_server_that_exits_at_its_start_says_why_and_the_replica_takes_over() {
     let pair = Pair::serving(ASYNCHRONOUS, "");
     shell(&pair.lab, "alpha", &format!("echo max_conections=9 >>{AT}/my.cnf"));
@@ -183,7 +183,7 @@ fn the_set_up_names_a_server_that_no_replica_could_follow() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i4_a_replica_gets_its_copy_while_every_commit_waits_for_it() {
     let pair = Pair::serving(Agent::BuiltIn(SyncMode::Required), "");
     pair.ask_address("CREATE TABLE places (x FLOAT)").expect("a table");
@@ -198,7 +198,7 @@ fn i4_a_replica_gets_its_copy_while_every_commit_waits_for_it() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i4_a_replica_returns_by_itself_after_a_power_cut_has_torn_its_files() {
     let mut pair = Pair::serving(Agent::BuiltIn(SyncMode::On), "");
     for damage in [
@@ -221,7 +221,7 @@ fn i4_a_replica_returns_by_itself_after_a_power_cut_has_torn_its_files() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn i4_waiting_commits_that_hold_every_connection_do_not_block_the_service_for_good() {
     // Only the agent can end the first wait, and only the replica the second.
     for (sync, user) in [(SyncMode::On, "root"), (SyncMode::Required, "app")] {
@@ -242,7 +242,7 @@ fn i4_waiting_commits_that_hold_every_connection_do_not_block_the_service_for_go
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn r30_maintenance_before_a_promotion_is_no_sign_of_lost_data() {
     let pair = Pair::serving(ASYNCHRONOUS, "");
     let (alpha, beta) = (pair.lab.node("alpha"), pair.lab.node("beta"));

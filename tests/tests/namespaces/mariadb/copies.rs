@@ -56,7 +56,7 @@ impl Pair {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i8_a_copy_under_writes_and_ddl_equals_an_awkward_database() {
     let pair = Pair::serving(Agent::BuiltIn(SyncMode::Off), "event_scheduler=ON\n");
     let lab = &pair.lab;
@@ -102,7 +102,7 @@ fn i8_a_copy_under_writes_and_ddl_equals_an_awkward_database() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i8_a_copy_fails_if_it_would_lack_rows_of_a_memory_table() {
     let pair = Pair::serving(Agent::BuiltIn(SyncMode::Off), "");
     let (lab, alpha) = (&pair.lab, pair.lab.node("alpha"));
@@ -130,7 +130,7 @@ fn i8_a_copy_fails_if_it_would_lack_rows_of_a_memory_table() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i4_a_copy_follows_the_options_for_page_size_encryption_and_directories() {
     let settings = format!(
         "innodb_page_size=8k\ninnodb_data_file_path=one:12M;two:12M:autoextend\n\
@@ -166,7 +166,7 @@ fn i4_a_copy_follows_the_options_for_page_size_encryption_and_directories() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn the_standby_says_beforehand_why_a_copy_would_fail() {
     let pair = Pair::serving(SYNCHRONOUS, "");
     let (lab, tool) = (&pair.lab, "/usr/bin/mariadb-backup");
@@ -210,7 +210,7 @@ fn the_standby_says_beforehand_why_a_copy_would_fail() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn i4_a_slow_copy_outlasts_its_timeout_and_holds_no_lock_while_it_waits() {
     let pair = Pair::serving(SYNCHRONOUS, "");
     let (lab, alpha) = (&pair.lab, pair.lab.node("alpha"));

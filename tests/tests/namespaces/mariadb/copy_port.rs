@@ -23,7 +23,7 @@ fn fetch(lab: &Laboratory, datagrams: &str) -> String {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn an_outside_node_a_client_without_the_key_and_a_replay_get_no_byte() {
     let mut pair = Pair::installed(Options::new(THREE, 1), Agent::BuiltIn(SyncMode::On), "");
     pair.lab.node("alpha").crm(&["service", "init", "db"]);

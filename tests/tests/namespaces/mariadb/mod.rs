@@ -220,9 +220,16 @@ impl Pair {
     }
 }
 
-/// A cluster whose service `db` waits for `crm service init`.
-pub(crate) fn installed(options: Options, agent: Agent) -> Laboratory {
-    Pair::installed(options, agent, "").lab
+/// A cluster whose service `db` waits for `crm service init`. Its servers have the packaged options,
+/// those of the manual, and each node's own paths.
+pub(crate) fn installed_as_packaged(options: Options, agent: Agent) -> Laboratory {
+    let script = format!(
+        "cd {AT}; install -d -o mysql elsewhere; id=$(grep server_id my.cnf); printf '%s\\n' \
+         '!includedir /etc/mysql/conf.d' '!includedir /etc/mysql/mariadb.conf.d' [mysqld] \
+         'bind_address=*' log_bin=binlog $id \
+         log_error={AT}/error.log tmpdir={AT}/tmp pid_file=/run/lock/mysqld/pid >my.cnf"
+    );
+    Pair::installed_after(&script, options, agent, "").lab
 }
 
 pub(crate) fn shell(lab: &Laboratory, node: &str, script: &str) {

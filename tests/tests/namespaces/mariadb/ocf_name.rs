@@ -29,7 +29,7 @@ impl Pair {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn the_orders_survive_a_switchover_a_crash_a_power_cut_and_a_cut_link() {
     let mut pair = Pair::serving(Agent::OcfName, "");
     pair.fails_over("switchover", "beta", || {
@@ -55,7 +55,7 @@ fn the_orders_survive_a_switchover_a_crash_a_power_cut_and_a_cut_link() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn a_standby_applies_its_relay_log_before_it_is_promoted() {
     let pair = Pair::serving(Agent::OcfName, "");
     pair.ask_node("beta", "STOP SLAVE; CHANGE MASTER TO MASTER_DELAY=12; START SLAVE")
@@ -71,7 +71,7 @@ fn a_standby_applies_its_relay_log_before_it_is_promoted() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn a_former_primary_gets_what_was_written_before_its_successor_restarted() {
     let mut pair = Pair::serving(Agent::OcfName, "");
     pair.fails_over("power cut", "beta", || pair.lab.power_off("alpha"));
@@ -81,7 +81,7 @@ fn a_former_primary_gets_what_was_written_before_its_successor_restarted() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn r29_after_a_failed_promotion_the_role_returns_to_the_former_primary() {
     let pair = Pair::serving(Agent::OcfName, "");
     let revoke = "SET sql_log_bin=0; REVOKE SUPER, READ_ONLY ADMIN ON *.* FROM repl@localhost";
@@ -93,7 +93,7 @@ fn r29_after_a_failed_promotion_the_role_returns_to_the_former_primary() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn a_diverged_former_primary_is_reported_and_counts_again_after_a_new_copy() {
     let pair = Pair::serving(Agent::OcfName, "");
     // This order stands for one that had not reached the standby.
@@ -117,7 +117,7 @@ fn a_diverged_former_primary_is_reported_and_counts_again_after_a_new_copy() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn i8_a_standby_that_was_away_during_a_reset_of_the_log_needs_a_new_copy() {
     let mut pair = Pair::serving(Agent::OcfName, "");
     pair.purge_logs("alpha");
@@ -145,7 +145,7 @@ fn i8_a_standby_that_was_away_during_a_reset_of_the_log_needs_a_new_copy() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn i8_a_move_right_after_a_reset_of_the_log_loses_nothing_and_a_purge_is_reported() {
     let pair = Pair::serving(Agent::OcfName, "");
     pair.fails_over("move after a reset", "alpha", || {
@@ -163,7 +163,7 @@ fn i8_a_move_right_after_a_reset_of_the_log_loses_nothing_and_a_purge_is_reporte
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn a_running_pair_is_taken_over_without_a_restart_of_its_primary() {
     let pair = Pair::installed(Options::new(TWO, 1), Agent::OcfName, "");
     let hosts = format!("{} alpha", pair.lab.address("alpha", 0));
@@ -193,7 +193,7 @@ fn a_running_pair_is_taken_over_without_a_restart_of_its_primary() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn a_new_copy_names_the_privileges_that_it_lacks_and_leaves_the_data_alone() {
     let pair = Pair::serving(Agent::OcfName, "");
     pair.ask_node("alpha", "REVOKE PROCESS ON *.* FROM repl@localhost").expect("revoked");

@@ -139,7 +139,7 @@ impl Pair {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn a_backup_of_the_replica_is_restored_and_rolled_forward_across_a_failover() {
     let mut pair = Pair::adopted();
     let count = pair.back_up();
@@ -175,7 +175,7 @@ fn a_backup_of_the_replica_is_restored_and_rolled_forward_across_a_failover() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn r30_a_restored_primary_waits_for_a_choice_and_a_new_disk_does_not() {
     let pair = Pair::adopted();
     let beta = pair.lab.node("beta");
@@ -215,7 +215,7 @@ fn r30_a_restored_primary_waits_for_a_choice_and_a_new_disk_does_not() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/run imports"]
+#[ignore = "takes minutes: tests/run replicas"]
 fn options_the_password_tls_and_the_version_change_without_losing_an_order() {
     let pair = Pair::adopted();
     let back_to_alpha = || {

@@ -3,59 +3,99 @@
 
 use crate::how_to::commands;
 use crate::support::TWO;
-use crm_tests::namespaces::Options;
-use crm_tests::postgresql::{PASSWORD, Pair};
+use crm_collections::SortedMap;
+use crm_tests::namespaces::{Disk, Options};
+use crm_tests::postgresql::{LIMIT, PASSWORD, Pair};
 use std::fs;
 
 const LAYOUT: &str = include_str!("../../../../docs/layouts/postgresql.yaml");
 
-pub(super) struct Debian {
-    pub(super) pair: Pair,
+pub(crate) struct Debian {
+    pub(crate) pair: Pair,
+    /// Empty if the nodes keep their data in folders.
+    pub(crate) disks: SortedMap<&'static str, Disk>,
 }
 
 impl Debian {
-    /// Each node has the cluster `15/main`. That of alpha runs, with the roles and the table `t`.
-    pub(super) fn install(options: Options) -> Debian {
-        let debian = Debian { pair: Pair::without_database(options) };
+    /// Each node has the cluster `main`. That of alpha runs, with the roles and the table `t`.
+    pub(crate) fn install(options: Options) -> Debian {
+        Debian { pair: Pair::without_database(options), disks: SortedMap::new() }
+            .with_clusters("--data-checksums")
+    }
+
+    /// The same without checksums, as the package makes it, and on disks that can fill up.
+    pub(crate) fn install_on_disks(options: Options) -> Debian {
+        let pair = Pair::without_database(options);
+        let disks = TWO.iter().map(|name| (*name, Disk::ext4(&pair.lab.node(name).disk, 3000)));
+        Debian { disks: disks.collect(), pair }.with_clusters("")
+    }
+
+    pub(crate) fn version(&self) -> &str {
+        self.pair.servers.programs.rsplit('/').nth(1).expect("a version")
+    }
+
+    /// The nodes share `/dev/shm`, in which a server that is killed would leave its files.
+    fn with_clusters(self, options: &str) -> Debian {
+        let (debian, version) = (&self, self.version());
         for name in TWO {
             debian.mount(name);
-            debian.run(name, "
-                pg_createcluster --start-conf manual --locale C.UTF-8 15 main -- --no-sync --data-checksums
-                ln -s 15/main /var/lib/postgresql/main
-                pg_conftool 15 main set listen_addresses '*'
-                pg_conftool 15 main set shared_buffers 16MB
-                pg_conftool 15 main set dynamic_shared_memory_type mmap
-                echo 'host all client 10.77.0.0/16 trust' >>/etc/postgresql/15/main/pg_hba.conf");
+            debian.run(
+                name,
+                &format!(
+                    "
+                pg_createcluster --start-conf manual --locale C.UTF-8 {version} main -- -N {options}
+                ln -s {version}/main /var/lib/postgresql/main
+                cd /etc/postgresql/{version}/main
+                pg_conftool {version} main set listen_addresses '*'
+                pg_conftool {version} main set dynamic_shared_memory_type mmap
+                echo 'host all client 10.77.0.0/16 trust' >>pg_hba.conf"
+                ),
+            );
         }
-        debian.run("alpha", "pg_ctlcluster 15 main start");
+        debian.run("alpha", &format!("pg_ctlcluster {version} main start"));
         debian.sql("alpha", &format!(
             "CREATE ROLE replicator LOGIN REPLICATION PASSWORD '{PASSWORD}'; CREATE ROLE client LOGIN; \
              CREATE TABLE t (n bigint); GRANT ALL ON t TO client"
         ));
-        debian
+        self
     }
 
     /// A pair that crm manages.
-    pub(super) fn managed() -> Debian {
+    pub(crate) fn managed() -> Debian {
         let mut debian = Debian::install(Options::new(TWO, 1));
-        for name in TWO {
-            debian.run(name, &format!("
-                echo 'host all,replication replicator 10.77.0.0/16 scram-sha-256' >>/etc/postgresql/15/main/pg_hba.conf
-                su - postgres -c 'umask 077; echo \"*:*:*:replicator:{PASSWORD}\" >.pgpass'"));
-        }
-        debian.sql("alpha", "ALTER ROLE replicator SUPERUSER; SELECT pg_reload_conf()");
-        let configuration = debian.configuration(true);
-        debian.pair.lab.found(&configuration);
-        debian.pair.init();
+        debian.manage(&debian.configuration(true));
         debian
     }
 
-    pub(super) fn configuration(&self, with_service: bool) -> String {
+    pub(crate) fn manage(&mut self, configuration: &str) {
+        for name in TWO {
+            self.run(
+                name,
+                &format!(
+                    "
+                cd /etc/postgresql/*/main
+                echo 'host all,replication replicator 10.77.0.0/16 scram-sha-256' >>pg_hba.conf
+                su - postgres -c 'umask 077; echo \"*:*:*:replicator:{PASSWORD}\" >.pgpass'"
+                ),
+            );
+        }
+        self.sql("alpha", "ALTER ROLE replicator SUPERUSER; SELECT pg_reload_conf()");
+        self.pair.lab.found(configuration);
+        if !self.disks.is_empty() {
+            // It offers the settings that a rewind needs, and asks for a restart.
+            let lab = &self.pair.lab;
+            lab.wait("both have reported", LIMIT, |_| self.pair.service().copies.len() == 2);
+            let restart = format!("pg_ctlcluster {} main restart", self.version());
+            self.run("alpha", &format!("! crm service init pg --yes; {restart}"));
+        }
+        self.pair.init();
+    }
+
+    pub(crate) fn configuration(&self, with_service: bool) -> String {
         let (_, service) = LAYOUT.split_once("services:").expect("the manual's service");
-        let service = format!(
-            "services:{}",
-            crm_tests::layouts::without_uplink(service).replace("192.0.2.", "10.77.0.")
-        );
+        let service = crm_tests::layouts::without_uplink(service).replace("192.0.2.", "10.77.0.");
+        let service =
+            format!("services:{}", service.replace("/15/", &format!("/{}/", self.version())));
         let (nodes, devices) = (self.pair.lab.nodes_yaml(), self.pair.protection_yaml());
         format!("cluster: lab\n{nodes}{devices}{}", if with_service { &service } else { "" })
     }
@@ -64,6 +104,10 @@ impl Debian {
     fn mount(&self, name: &str) {
         let (disk, lab) =
             (self.pair.lab.node(name).disk.display(), self.pair.lab.directory.display());
+        if let Some(Disk { device, .. }) = self.disks.get(name) {
+            let (device, home) = (device.display(), &self.pair.servers.home);
+            self.run(name, &format!("mount {device} {disk}/postgresql; mount {device} {home}"));
+        }
         self.run(name, &format!("
             own() {{ install -d -o postgres -g postgres $1; [ ! -d $2 ] || mount --bind $1 $2; }}
             own {disk}/postgresql /var/lib/postgresql
@@ -77,7 +121,7 @@ impl Debian {
             [ ! -e {lab}/pgbackrest.conf ] || mount --bind {lab}/pgbackrest.conf /etc/pgbackrest.conf"));
     }
 
-    pub(super) fn configure_pgbackrest(&self, text: &str) {
+    pub(crate) fn configure_pgbackrest(&self, text: &str) {
         let path = self.pair.lab.directory.join("pgbackrest.conf");
         // The nodes share /tmp.
         let text = text.replace("[global]", "[global]\nlock-path=/run/postgresql");
@@ -88,7 +132,7 @@ impl Debian {
     }
 
     /// Adds a version from `tests/postgresql-versions` to Debian's.
-    pub(super) fn install_version(&self, version: &str) {
+    pub(crate) fn install_version(&self, version: &str) {
         let root = std::env::var("CRM_POSTGRESQL_ROOT").unwrap_or("/opt/crm-postgresql".to_owned());
         for name in TWO {
             let all = self.pair.lab.node(name).disk.join("versions").display().to_string();
@@ -106,14 +150,18 @@ impl Debian {
         }
     }
 
-    pub(super) fn boot(&mut self, name: &str) {
+    pub(crate) fn power_on(&self, name: &str) {
         self.pair.power_on(name);
         self.mount(name);
+    }
+
+    pub(crate) fn boot(&mut self, name: &str) {
+        self.power_on(name);
         self.pair.lab.node_mut(name).start_daemon(&[]);
     }
 
     /// Runs the commands in one section of a page, on the nodes that its comments name.
-    pub(super) fn follow(&self, page: &str, heading: &str) {
+    pub(crate) fn follow(&self, page: &str, heading: &str) {
         commands(page, heading).into_iter().for_each(|(name, it)| self.type_in(name, it));
     }
 
@@ -135,7 +183,7 @@ impl Debian {
     }
 
     /// Runs a script as root. It must succeed.
-    pub(super) fn run(&self, name: &str, script: &str) -> String {
+    pub(crate) fn run(&self, name: &str, script: &str) -> String {
         let node = self.pair.lab.node(name);
         let done = node.run("sh", &["-ec", &format!("cd /; {script}")]);
         let logs = || {
@@ -146,7 +194,7 @@ impl Debian {
         done.stdout.trim().to_owned()
     }
 
-    pub(super) fn sql(&self, name: &str, statement: &str) -> String {
+    pub(crate) fn sql(&self, name: &str, statement: &str) -> String {
         self.run(
             name,
             &format!(

@@ -1,14 +1,13 @@
 //! A managed PostgreSQL pair with real servers, under clients that write and ask all the time.
 
 mod busy_primary;
-mod debian;
+pub(crate) mod debian;
 mod disks;
 mod failover;
 mod large;
 mod logical_slots;
 mod loss;
 mod operator;
-mod ordinary_days;
 mod procedures;
 mod restores;
 mod served;

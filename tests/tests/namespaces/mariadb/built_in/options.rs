@@ -53,7 +53,7 @@ fn the_set_up_names_a_filter_and_a_running_server_that_is_older_than_its_options
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i8_careless_options_and_statements_leave_the_copies_equal() {
     let careless = "binlog_format=STATEMENT\ninnodb_flush_log_at_trx_commit=0\n\
         slave_parallel_threads=2\nevent_scheduler=ON\n";
@@ -121,7 +121,7 @@ fn i8_careless_options_and_statements_leave_the_copies_equal() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i8_a_crashed_primary_cuts_off_its_waiting_commits_and_needs_no_copy() {
     let mut pair = Pair::serving(Agent::BuiltIn(SyncMode::Required), "");
     pair.lab.wait("beta is in sync", LIMIT, |lab| {
@@ -165,7 +165,7 @@ fn i8_a_crashed_primary_cuts_off_its_waiting_commits_and_needs_no_copy() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i8_a_pair_with_a_filter_serves_but_its_replica_counts_only_after_a_new_copy() {
     let pair = Pair::serving(Agent::BuiltIn(SyncMode::Off), "");
     let restart = |edit: &str| {
@@ -195,7 +195,7 @@ fn i8_a_pair_with_a_filter_serves_but_its_replica_counts_only_after_a_new_copy()
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn with_sslrootcert_a_replica_connects_only_with_verified_tls() {
     let pair = Pair::serving(Agent::BuiltIn(SyncMode::Off), "");
     let (alpha, at) = (pair.lab.node("alpha"), pair.lab.directory.display());
@@ -222,7 +222,7 @@ fn with_sslrootcert_a_replica_connects_only_with_verified_tls() {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
+#[ignore = "takes a minute: tests/run replicas"]
 fn i4_required_tls_a_full_log_disk_and_a_readers_lock_leave_no_silent_outage() {
     let directory = TempDir::new();
     issue_certificate(&directory, "900 days");
