@@ -6,7 +6,8 @@ use crm_tests::machines::records::{self, RecordClient};
 use crm_tests::machines::{Machine, Specification};
 
 use crate::minimal_nodes::ALL_GOOD;
-use crate::pair::{CLUSTER, LONG, Pair, SERVICE};
+use crate::minimal_nodes::SERVICE;
+use crate::pair::{CLUSTER, LONG, Pair};
 use crate::recorded_pair::RECORDS;
 
 const MARKS: &str = "dmesg | grep -c 'crm-fence-peer.*recorded as stale'; true";

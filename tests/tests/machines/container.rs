@@ -4,8 +4,9 @@ use crm_tests::machines::Specification;
 
 use crate::drbd::BOTH_GOOD;
 use crate::layout;
+use crate::minimal_nodes::fetch;
 use crate::minimal_nodes::wait_eligible;
-use crate::pair::{LONG, Pair, fetch};
+use crate::pair::{LONG, Pair};
 
 const CHAPTER: &str = include_str!("../../../docs/layouts/container.md");
 const HEARTBEAT: &str = "keepalive: 500ms, warntime: 2s, deadtime: 5s, initdead: 60s";

@@ -4,7 +4,8 @@ use crm_collections::SortedSet;
 
 use crm_tests::machines::Machine;
 
-use crate::pair::{LONG, fetch};
+use crate::minimal_nodes::fetch;
+use crate::pair::LONG;
 
 /// Appends `NUMBER INSTANCE NODE` to `lines`, syncs it, and then copies the line to `acknowledged`.
 ///

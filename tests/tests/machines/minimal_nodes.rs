@@ -205,17 +205,20 @@ pub(crate) fn found(nodes: &mut [Machine], configuration: &str) {
 
 pub(crate) fn wait_members(nodes: &mut [Machine]) {
     let count = nodes.len();
-    for node in nodes {
-        let started = Instant::now();
-        loop {
-            let said = node.run("crm status --json").unwrap().text;
-            if all_are_members(&said, count) {
-                break;
-            }
-            let late = started.elapsed() > LONG;
-            assert!(!late, "{}: expected {count} members, found {said}", node.name());
-            std::thread::sleep(Duration::from_millis(300));
+    nodes.iter_mut().for_each(|node| wait_for_members(node, count, LONG));
+}
+
+/// Waits until the node has a quorum, and counts so many as members with a vote.
+pub(crate) fn wait_for_members(node: &mut Machine, count: usize, within: Duration) {
+    let started = Instant::now();
+    loop {
+        let said = node.run("crm status --json").unwrap().text;
+        if all_are_members(&said, count) {
+            return;
         }
+        let is_late = started.elapsed() > within;
+        assert!(!is_late, "{}: expected {count} members, found {said}", node.name());
+        std::thread::sleep(Duration::from_millis(300));
     }
 }
 
@@ -245,10 +248,11 @@ fn all_are_members(status: &str, count: usize) -> bool {
         && status["nodes"].as_array().is_some_and(|n| n.len() == count && n.iter().all(member))
 }
 
-/// Command of the client that prints a file of the service.
+/// The client's command that prints a file of the service. The `wget` of a static busybox would load
+/// libraries that are not there.
 pub(crate) fn fetch(file: &str) -> String {
     format!(
-        "printf 'GET /{file} HTTP/1.0\\r\\n\\r\\n' | nc -w 3 {SERVICE} 80 | tr -d '\\r' | sed '1,/^$/d'"
+        "printf 'GET /{file} HTTP/1.0\\r\\n\\r\\n' | nc -w 5 {SERVICE} 80 | tr -d '\\r' | sed '1,/^$/d'"
     )
 }
 

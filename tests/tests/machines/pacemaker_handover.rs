@@ -5,8 +5,8 @@ use std::time::Instant;
 use crm_tests::machines::{Machine, on_both};
 
 use crate::mariadb_fixture::Shop;
+use crate::minimal_nodes::SERVICE;
 use crate::pacemaker_pair::{PacemakerPair, wait};
-use crate::pair::SERVICE;
 
 const DB: Shop = Shop { name: "db", address: SERVICE, port: 3306 };
 

@@ -6,12 +6,11 @@ use crm_tests::machines::package::Package;
 use crm_tests::machines::{Laboratory, Machine, Specification};
 
 use crate::line_writer::{AcknowledgedLines, WRITER};
+use crate::minimal_nodes::{SERVICE, fetch, wait_for_members};
 use crate::resource_files::guests_have_drbd_9;
 
 /// A takeover, a boot and everything after it have this long.
 pub(crate) const LONG: Duration = Duration::from_secs(180);
-/// The address of the service.
-pub(crate) const SERVICE: &str = "10.9.0.100";
 
 /// Both nodes of the cluster and a client that belongs to neither.
 pub(crate) struct Pair {
@@ -208,19 +207,7 @@ impl Pair {
     /// Waits until each node counts both as members with a vote.
     pub(crate) fn wait_members(&mut self) {
         for node in [&mut self.alpha, &mut self.beta] {
-            let started = Instant::now();
-            loop {
-                let said = node.run("crm status --json").unwrap().text;
-                if both_are_members(&said) {
-                    break;
-                }
-                assert!(
-                    started.elapsed() < LONG,
-                    "{}: expected both as members, found {said}",
-                    node.name()
-                );
-                std::thread::sleep(Duration::from_millis(500));
-            }
+            wait_for_members(node, 2, LONG);
         }
     }
 
@@ -263,22 +250,4 @@ impl Pair {
         }
         (disk, address)
     }
-}
-
-/// Whether a status says that there is a quorum and that both nodes are members with a vote.
-fn both_are_members(status: &str) -> bool {
-    let Ok(status) = serde_json::from_str::<serde_json::Value>(status) else { return false };
-    let member = |node: &serde_json::Value| node["state"] == "online" && node["voter"] == true;
-    status["quorum"] == true
-        && status["nodes"]
-            .as_array()
-            .is_some_and(|nodes| nodes.len() == 2 && nodes.iter().all(member))
-}
-
-/// Command of the client that prints a file of the service. (The wget of a static busybox looks up a service's
-/// name, for which it loads libraries that are not there.)
-pub(crate) fn fetch(file: &str) -> String {
-    format!(
-        "printf 'GET /{file} HTTP/1.0\\r\\n\\r\\n' | nc -w 5 {SERVICE} 80 | tr -d '\\r' | sed '1,/^$/d'"
-    )
 }

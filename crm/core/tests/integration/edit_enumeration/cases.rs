@@ -96,7 +96,7 @@ impl Situation {
     /// The cluster just before the edit, or `None` if it refuses the earlier edit.
     pub(super) fn prepare(&self, mut world: World) -> Option<World> {
         match self.obstacle {
-            Obstacle::Maintenance => assert!(world.maintain(self.group, true), "{}", world.story()),
+            Obstacle::Maintenance => assert!(world.maintain(self.group, true), "{}", world.trace()),
             Obstacle::FailedStop | Obstacle::FailedStopWithFencing => {
                 world.agents.failing_group = Some(self.group);
             }

@@ -87,7 +87,7 @@ impl Config {
         (0..2).filter(|it| self.typo_in == Some(*it) || self.entries_of(*it).next().is_some())
     }
 
-    /// For a story: `g: shop wiki', h: blog`.
+    /// For a trace: `g: shop wiki', h: blog`.
     pub(super) fn summary(&self, things: &Things) -> String {
         let group = |group: usize| {
             let typo = (self.typo_in == Some(group)).then(|| TYPO.0.to_owned());

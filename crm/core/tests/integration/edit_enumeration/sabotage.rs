@@ -47,5 +47,5 @@ fn a_wait_that_never_ends() {
     let config = Config::first().edited([Kept, MovedAndChanged, Kept]);
     assert!(world.maintain(0, true) && world.apply(config));
     world.finish();
-    assert_eq!(world.findings, [Finding::Fault(Fault::WaitNeverEnds)].into(), "{}", world.story());
+    assert_eq!(world.findings, [Finding::Fault(Fault::WaitNeverEnds)].into(), "{}", world.trace());
 }

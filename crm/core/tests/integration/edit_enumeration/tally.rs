@@ -17,7 +17,7 @@ pub(super) struct Tally {
 
 struct Found {
     cases: usize,
-    /// The length and the text of the shortest story.
+    /// The length and the text of the shortest trace.
     example: (usize, String),
 }
 
@@ -26,7 +26,7 @@ impl Tally {
         self.cases += 1;
         self.refused += usize::from(!is_accepted);
         for finding in &world.findings {
-            let example = (world.length(), world.story());
+            let example = (world.length(), world.trace());
             self.add((*finding, obstacle), Found { cases: 1, example });
         }
     }
@@ -67,8 +67,8 @@ impl fmt::Display for Tally {
             f,
             "{refused_earlier} situations are left out, because the earlier edit is refused"
         )?;
-        for ((finding, obstacle), Found { cases, example: (_, story) }) in found {
-            writeln!(f, "\n{finding:?} in {cases} cases with {obstacle:?}, for example:\n{story}")?;
+        for ((finding, obstacle), Found { cases, example: (_, trace) }) in found {
+            writeln!(f, "\n{finding:?} in {cases} cases with {obstacle:?}, for example:\n{trace}")?;
         }
         Ok(())
     }

@@ -138,7 +138,7 @@ impl Entry {
         agent(self.definition(things))
     }
 
-    /// The name in a story. A `'` marks the changed definition.
+    /// The name in a trace. A `'` marks the changed definition.
     pub(super) fn label(self, things: &Things) -> String {
         format!("{}{}", self.name(things), if self.is_changed { "'" } else { "" })
     }

@@ -34,7 +34,7 @@ pub(super) struct World {
     busy_until: Time,
     commanded_at: Time,
     pub(super) findings: BTreeSet<Finding>,
-    story: Vec<String>,
+    trace: Vec<String>,
 }
 
 #[derive(Clone)]
@@ -75,16 +75,16 @@ impl World {
             busy_until: lab.now + REST,
             commanded_at: lab.now,
             findings: BTreeSet::new(),
-            story: Vec::new(),
+            trace: Vec::new(),
             lab,
         };
         world.run_until_rest();
-        assert!(world.is_finished(), "the cluster has not started\n{}", world.story());
+        assert!(world.is_finished(), "the cluster has not started\n{}", world.trace());
 
         let [g, h] = layout.nodes;
         let fencing = if layout.has_fencing { "with" } else { "without" };
         let config = Config::first().summary(layout.things);
-        world.story = vec![format!("{config} runs, g on {g} and h on {h}, {fencing} fencing")];
+        world.trace = vec![format!("{config} runs, g on {g} and h on {h}, {fencing} fencing")];
         world
     }
 
@@ -146,7 +146,7 @@ impl World {
         let (name, coordinator) = self.coordinator();
         let preview = coordinator.clone().dry_run(Scenario::Command(command.clone()));
         self.oracle.on_command(&preview, &self.agents.running);
-        self.story.push(format!("crm {words}    (preview: {})", summary(&preview)));
+        self.trace.push(format!("crm {words}    (preview: {})", summary(&preview)));
         (self.commanded_at, self.busy_until) = (self.lab.now, self.lab.now);
 
         let answered = self.lab.replies.len();
@@ -155,7 +155,7 @@ impl World {
             assert!(
                 self.lab.now.since(self.commanded_at) < PATIENCE,
                 "no answer\n{}",
-                self.story()
+                self.trace()
             );
             self.run_until(self.lab.now + Span::millis(10));
         }
@@ -166,7 +166,7 @@ impl World {
                 self.oracle.on_refusal();
                 false
             }
-            other => panic!("{other:?}\n{}", self.story()),
+            other => panic!("{other:?}\n{}", self.trace()),
         }
     }
 
@@ -174,7 +174,7 @@ impl World {
         let mut nodes = self.lab.machines.values().filter_map(|it| it.node.as_ref());
         let name = nodes.find_map(|it| it.status(self.lab.now).coordinator);
         let found = name.and_then(|it| Some((it.clone(), self.lab.machines[&it].node.as_ref()?)));
-        found.unwrap_or_else(|| panic!("no coordinator\n{}", self.story()))
+        found.unwrap_or_else(|| panic!("no coordinator\n{}", self.trace()))
     }
 
     fn status(&self) -> Status {
@@ -312,7 +312,7 @@ impl World {
 
     fn tell(&mut self, line: String) {
         let seconds = self.lab.now.since(self.commanded_at).as_millis() as f64 / 1000.0;
-        self.story.push(format!("{seconds:8.2} s  {line}"));
+        self.trace.push(format!("{seconds:8.2} s  {line}"));
     }
 
     fn tell_state(&mut self) {
@@ -328,26 +328,26 @@ impl World {
         format!("{} on {}", instance.entry.label(self.layout.things), instance.node)
     }
 
-    /// The number of lines of the story.
+    /// The number of lines of the trace.
     pub(super) fn length(&self) -> usize {
-        self.story.len()
+        self.trace.len()
     }
 
     /// What has happened, and then the definitions that it mentions.
-    pub(super) fn story(&self) -> String {
-        let mut story = self.story.join("\n");
+    pub(super) fn trace(&self) -> String {
+        let mut trace = self.trace.join("\n");
         for (thing, it) in self.layout.things.iter().enumerate() {
             let [first, second] = it.names;
-            story += &format!("\n  {first} (renamed: {second}) is {}", it.definitions[0]);
+            trace += &format!("\n  {first} (renamed: {second}) is {}", it.definitions[0]);
             let changed = |is_renamed| Entry { group: 0, thing, is_renamed, is_changed: true };
             if [false, true]
                 .iter()
-                .any(|it| story.contains(&changed(*it).label(self.layout.things)))
+                .any(|it| trace.contains(&changed(*it).label(self.layout.things)))
             {
-                story += &format!("\n  {first}' is {}", it.definitions[1]);
+                trace += &format!("\n  {first}' is {}", it.definitions[1]);
             }
         }
-        story
+        trace
     }
 }
 

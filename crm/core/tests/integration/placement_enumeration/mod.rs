@@ -17,8 +17,8 @@ mod sabotage;
 mod search;
 mod set;
 mod state;
-mod story;
 mod tally;
+mod trace;
 
 use layout::{Layout, pairs, pairs_with_a_need, primaries, triples};
 use search::{Scope, search};

@@ -7,8 +7,8 @@ use super::layout::Layout;
 use super::oracle::{Fault, Finding, Oracle, judge_hold, judge_rest};
 use super::planner::{Answer, Planner, Reply};
 use super::state::{State, first_states, with_a_node_away};
-use super::story::{Change, Chapter, story};
 use super::tally::{Outcome, Tally};
+use super::trace::{Change, TraceStep, trace};
 use std::collections::BTreeMap;
 
 /// How far the search goes.
@@ -227,12 +227,12 @@ impl Search<'_> {
             let mut from = &self.vertices[self.first];
             let first = &from.state;
             self.tally.offer(finding.0, self.run.len(), || {
-                let chapters = self.run.iter().map(|(change, to)| {
+                let trace_steps = self.run.iter().map(|(change, to)| {
                     let Vertex { state, answer, .. } =
                         std::mem::replace(&mut from, &self.vertices[*to]);
-                    Chapter { before: state, answer, change: *change, after: &from.state }
+                    TraceStep { before: state, answer, change: *change, after: &from.state }
                 });
-                story(self.layout, first, &Vec::from_iter(chapters), *finding)
+                trace(self.layout, first, &Vec::from_iter(trace_steps), *finding)
             });
         }
         outcome

@@ -36,7 +36,7 @@ pub(super) struct Tally {
 
 pub(super) struct Found {
     cases: usize,
-    /// The length and the story of the shortest run with this fault.
+    /// The length and the trace of the shortest run with this fault.
     example: (usize, String),
 }
 
@@ -48,11 +48,11 @@ impl Tally {
         }
     }
 
-    pub(super) fn offer(&mut self, fault: Fault, length: usize, story: impl FnOnce() -> String) {
+    pub(super) fn offer(&mut self, fault: Fault, length: usize, trace: impl FnOnce() -> String) {
         let none = Found { cases: 0, example: (usize::MAX, String::new()) };
         let found = self.faults.entry(fault).or_insert(none);
         if length < found.example.0 {
-            found.example = (length, story());
+            found.example = (length, trace());
         }
     }
 
@@ -62,8 +62,8 @@ impl Tally {
         for (stops, cases) in other.stops {
             *self.stops.entry(stops).or_default() += cases;
         }
-        for (fault, Found { cases, example: (length, story) }) in other.faults {
-            self.offer(fault, length, || story);
+        for (fault, Found { cases, example: (length, trace) }) in other.faults {
+            self.offer(fault, length, || trace);
             self.faults.entry(fault).and_modify(|found| found.cases += cases);
         }
         self
@@ -76,8 +76,8 @@ impl fmt::Display for Tally {
         let cases: usize = stops.values().sum();
         writeln!(f, "{first_states} first states, {cases} cases, {states} states")?;
         writeln!(f, "cases by the most stops of one group: {stops:?}")?;
-        for (fault, Found { cases, example: (_, story) }) in faults {
-            writeln!(f, "\n{fault:?} in {cases} cases, for example:\n{story}")?;
+        for (fault, Found { cases, example: (_, trace) }) in faults {
+            writeln!(f, "\n{fault:?} in {cases} cases, for example:\n{trace}")?;
         }
         Ok(())
     }

@@ -16,14 +16,19 @@ pub(super) enum Change {
 }
 
 /// A change, with the state before it and placement's answer to that state.
-pub(super) struct Chapter<'a> {
+pub(super) struct TraceStep<'a> {
     pub(super) before: &'a State,
     pub(super) answer: &'a Answer,
     pub(super) change: Change,
     pub(super) after: &'a State,
 }
 
-pub(super) fn story(layout: &Layout, first: &State, run: &[Chapter<'_>], found: Finding) -> String {
+pub(super) fn trace(
+    layout: &Layout,
+    first: &State,
+    run: &[TraceStep<'_>],
+    found: Finding,
+) -> String {
     let mut lines = Vec::new();
     for group in layout.all() {
         let spec = &layout.groups[group];
@@ -32,9 +37,9 @@ pub(super) fn story(layout: &Layout, first: &State, run: &[Chapter<'_>], found: 
     }
     lines.extend(layout.nodes.iter().filter_map(|node| node_state(first, node)));
 
-    let changes = run.iter().map(|chapter| match chapter.change {
+    let changes = run.iter().map(|step| match step.change {
         Change::Event(it) => event(layout, it),
-        Change::Progress(it) => progress(layout, chapter, it),
+        Change::Progress(it) => progress(layout, step, it),
     });
     lines.extend(changes.filter(|it| !it.is_empty()).map(|it| format!("  {it}")));
     lines.push(verdict(layout, found));
@@ -120,30 +125,28 @@ fn event(layout: &Layout, event: Event) -> String {
     }
 }
 
-fn progress(layout: &Layout, chapter: &Chapter<'_>, progress: Progress) -> String {
+fn progress(layout: &Layout, step: &TraceStep<'_>, progress: Progress) -> String {
     match progress {
         Progress::Plan => {
             let changes = layout.all().iter().filter_map(|group| {
-                Some(format!("{} {}", layout.groups[group].name, change_of_grant(chapter, group)?))
+                Some(format!("{} {}", layout.groups[group].name, change_of_grant(step, group)?))
             });
             Vec::from_iter(changes).join("; ")
         }
         Progress::CallBegins { group } => format!("{}'s call begins", layout.groups[group].name),
-        Progress::CallEnds { group } => {
-            match chapter.after.groups[group].grant.map(|it| it.phase) {
-                Some(Phase::Running) => format!("{} runs", layout.groups[group].name),
-                _ => format!("{} has stopped", layout.groups[group].name),
-            }
-        }
+        Progress::CallEnds { group } => match step.after.groups[group].grant.map(|it| it.phase) {
+            Some(Phase::Running) => format!("{} runs", layout.groups[group].name),
+            _ => format!("{} has stopped", layout.groups[group].name),
+        },
         Progress::Rejoins { node } => format!("{} gets the standby role", NODE_NAMES[node]),
         Progress::Resumes { node } => format!("{} answers again", NODE_NAMES[node]),
         Progress::IsProvedDead { node } => format!("{} is proved dead", NODE_NAMES[node]),
     }
 }
 
-fn change_of_grant(chapter: &Chapter<'_>, group: usize) -> Option<String> {
-    let (before, after) = (&chapter.before.groups[group], &chapter.after.groups[group]);
-    let target = chapter.answer[group].node.map_or("none", |node| NODE_NAMES[node]);
+fn change_of_grant(step: &TraceStep<'_>, group: usize) -> Option<String> {
+    let (before, after) = (&step.before.groups[group], &step.after.groups[group]);
+    let target = step.answer[group].node.map_or("none", |node| NODE_NAMES[node]);
     match (before.holder(), after.holder()) {
         (before, after) if before == after => None,
         (_, Some(node)) => Some(format!("is granted to {}", NODE_NAMES[node])),
