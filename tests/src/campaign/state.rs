@@ -184,7 +184,8 @@ impl<S: Site> Campaign<S> {
         let mut text = self.diary.clone();
         for (node, name) in NAMES.iter().enumerate() {
             let why = String::from_iter(S::GROUPS.iter().map(|it| format!("crm why {it}; ")));
-            let script = format!("exec 2>&1; crm status; {why}crm status --json");
+            let script =
+                format!("exec 2>&1; crm status; {why}crm events --since 15m; crm status --json");
             let (_, status) = self.site.run(node, &format!("({script})")).unwrap_or_default();
             text += &format!("---- {name}: status\n{status}\n---- {name}: log\n");
             text += &self.site.log(node);

@@ -4,6 +4,7 @@
 //! Pure: it sends nothing. All times are microseconds of the history's clock, which no wall clock
 //! can step back.
 
+mod followers;
 mod lost_nodes;
 mod next_steps;
 mod planned_moves;
@@ -300,7 +301,10 @@ impl Watch {
         match self.duty.is_blind {
             // That is all that this node knows.
             true => present.retain(|name, _| name == QUORUM),
-            false => self.cover(&mut present, snapshot, cluster),
+            false => {
+                self.cover(&mut present, snapshot, cluster);
+                self.cover_followers(&mut present, &snapshot.status);
+            }
         }
         // The node that has just been heard may bring the quorum.
         if self.now.saturating_sub(self.regained) < RISK_HOLD && self.marks.open(QUORUM).is_some() {

@@ -458,3 +458,20 @@ fn a_cluster_in_maintenance_pages_for_its_nodes_and_later_for_what_stays_down() 
     cluster.snapshot.status.maintenance = None;
     assert_eq!(cluster.pass(20), ["alpha down down/database"]);
 }
+
+#[test]
+fn an_address_pages_only_if_it_stays_down_longer_than_its_database() {
+    let mut cluster = Cluster::with(&["db", "writers"]);
+    let (service, role) = ("db".into(), "primary".to_owned());
+    cluster.snapshot.status.groups[1].follows =
+        Some(crm_core::model::Follow { service, role, otherwise: None });
+    (0..2).for_each(|index| cluster.fails(index));
+    cluster.pass(5);
+    assert_eq!(cluster.received("down, risk"), ["down down/db"]);
+    assert_eq!(cluster.received("down"), ["down down/db", "down down/writers"]);
+    assert_eq!(cluster.sent[0].1.groups, ["db".into(), "writers".into()]);
+
+    cluster.runs(0, "beta");
+    cluster.pass(5);
+    assert!(cluster.received("down, risk").contains(&"down down/writers".to_owned()));
+}

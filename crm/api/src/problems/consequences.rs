@@ -4,6 +4,7 @@ use super::advice::find_node;
 use super::{ClusterProblem, ProblemInput, ProblemKind, quorum};
 use crate::served::is_silent;
 use crm_core::data::readiness::ReadinessFault;
+use crm_core::data::served::database;
 use crm_core::data::status::event::LinkFault;
 use crm_core::data::status::{GroupStatus, Warning};
 use crm_core::types::id::NodeId;
@@ -28,12 +29,20 @@ impl ClusterProblem {
                 || group.stale_marks.contains_key(node)
         };
 
+        let has_server = |service: &str| {
+            let found = status.services.iter().find(|it| it.id.as_str() == service);
+            found.and_then(|it| it.managed.as_ref()).is_some_and(|it| it.nodes.contains(node))
+        };
+
         match &self.kind {
             Kind::NoQuorum { .. } if quorum::is_own_fault(seen) => {
                 status.node.as_ref() == Some(node)
             }
             Kind::NoQuorum { .. } => is_away,
-            Kind::GroupFrozen(_) => is_away && all_groups(&lacks_copy),
+            Kind::GroupFrozen(_) => all_groups(&|group| {
+                let has_replica = has_server(database(&group.id, group.follows.as_ref()));
+                is_away && (has_replica || lacks_copy(group))
+            }),
             Kind::GroupMaybeDown(_)
             | Kind::GroupDown(_)
             | Kind::GroupStopping(_)
@@ -61,10 +70,7 @@ impl ClusterProblem {
             Kind::NotReady { node: other, .. } => other == node && all_groups(&lacks_copy),
             Kind::NoPrimary { service }
             | Kind::CommitsWait { service }
-            | Kind::NoStandby { service } => {
-                let found = status.services.iter().find(|it| it.id == *service);
-                found.and_then(|it| it.managed.as_ref()).is_some_and(|it| it.nodes.contains(node))
-            }
+            | Kind::NoStandby { service } => has_server(service.as_str()),
             // A direct cable loses its carrier with the power at its other end.
             Kind::LinkFault { fault: LinkFault::NoCarrier { .. }, .. } => is_away,
             Kind::OneWayLink { from, to, .. } => from == node || to == node,

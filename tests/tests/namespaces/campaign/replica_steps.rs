@@ -57,7 +57,7 @@ fn on_the_primary() -> Vec<Step> {
 
 /// Commits wait until the operator confirms the replica's death, and the status says so.
 pub(super) fn pulled_plug() -> Step {
-    Step::new("pulled plug of the standby", Standby, Stays, |it, node| {
+    let step = Step::new("pulled plug of the standby", Standby, Stays, |it, node| {
         it.site.database.lab.set_fencing(FenceMode::Fails);
         it.cut_power(node);
         let command = format!("crm confirm-dead {}", NAMES[node]);
@@ -66,7 +66,8 @@ pub(super) fn pulled_plug() -> Step {
             problems.contains("commits wait for the replica") && problems.contains(&command)
         })?;
         it.order(1 - node, &format!("{command} --i-am-certain {}", NAMES[node]))
-    })
+    });
+    step.with_one_cause()
 }
 
 pub(super) fn restart() -> Step {

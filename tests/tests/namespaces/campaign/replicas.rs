@@ -120,9 +120,11 @@ impl Database for Replicas {
         match self.kind {
             Kind::Mariadb => Scripts {
                 rows: format!("timeout 10 {client} -e 'SELECT * FROM shop.orders'"),
+                // A restart empties the MEMORY tables, and the first read of each logs that.
                 other_data: format!(
-                    "timeout 10 {client} shop -e 'CHECKSUM TABLE kinds, in_memory, texts, large, \
-                     squeezed, sparse, parts, elsewhere, past, merged, aria, plain, `e``f`'"
+                    "timeout 10 {client} shop -e 'DO (SELECT COUNT(*) FROM in_memory, `e``f`); \
+                     CHECKSUM TABLE kinds, texts, large, squeezed, sparse, parts, elsewhere, past, \
+                     merged, aria, plain'"
                 ),
                 private_server: format!(
                     "{copy}; install -d -o mysql /run/lock/mysqld; exec mariadbd \
