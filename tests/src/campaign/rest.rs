@@ -50,7 +50,10 @@ impl<S: Site> Campaign<S> {
         self.take_writes();
         let owner = self.owner();
         let view = NodeView::of(&mut self.site, owner).unwrap_or_default();
-        let commands = pending_commands(&view.status);
+        // The cluster first gets the time to try again by itself.
+        let is_served = self.writes.last().is_some_and(|it| it.at > healed);
+        let may_clear = is_served || healed.elapsed() > self.limit() / 2;
+        let commands = pending_commands(&view.status, may_clear);
         if view.has_joined() {
             commands.iter().for_each(|command| _ = self.command(owner, command));
         }
@@ -92,7 +95,7 @@ impl<S: Site> Campaign<S> {
             return Some(format!("the status has {}", problem["code"]));
         }
 
-        if let Some(command) = pending_commands(status).first() {
+        if let Some(command) = pending_commands(status, true).first() {
             return Some(format!("`{command}` is needed"));
         }
 
@@ -113,14 +116,14 @@ impl<S: Site> Campaign<S> {
 }
 
 /// The commands that end maintenance, standby, failures and postponed moves.
-fn pending_commands(status: &Value) -> Vec<String> {
+fn pending_commands(status: &Value, may_clear: bool) -> Vec<String> {
     let standbys = items(&status["nodes"]).filter(|node| node["standby"] == true);
     let mut commands = Vec::from_iter(standbys.map(|node| format!("crm online {}", node["id"])));
     if !status["maintenance"].is_null() {
         commands.push("crm maintenance off".to_owned());
     }
-    let is_held = |group: &&Value| !is_empty(&group["failures"]) || !group["pinned_to"].is_null();
-    let held = items(&status["groups"]).filter(is_held);
+    let is_held = |group: &Value| !is_empty(&group["failures"]) || !group["pinned_to"].is_null();
+    let held = items(&status["groups"]).filter(|it| may_clear && is_held(it));
     commands.extend(held.map(|group| format!("crm clear {}", group["id"])));
     commands
 }

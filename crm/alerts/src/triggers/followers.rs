@@ -1,6 +1,7 @@
 //! One cause, one page: the outage of a database covers that of the address which follows it.
 
 use super::{Present, Watch};
+use crate::alert::Alert;
 use crate::conditions;
 use crm_core::data::served::database;
 use crm_core::data::status::Status;
@@ -13,14 +14,14 @@ impl Watch {
             let service = GroupId::new(database(&group.id, group.follows.as_ref()));
             let (own, cause) = (conditions::down(&group.id), conditions::down(&service));
             let has_own_page = self.marks.open(&own).is_some_and(|open| !open.alert.is_covered);
-            // The alert of a lost node has its own rule.
-            let is_free = |name| present.get(name).is_some_and(|it| it.lost_node.is_none());
-            if own == cause || has_own_page || !is_free(&own) || !is_free(&cause) {
+            let would_page = |name| present.get(name).is_some_and(|it: &Alert| !it.is_covered);
+            if own == cause || has_own_page || !would_page(&own) || !would_page(&cause) {
                 continue;
             }
 
             present.get_mut(&own).into_iter().for_each(|alert| alert.is_covered = true);
-            if let Some(alert) = present.get_mut(&cause) {
+            if let Some(alert) = present.get_mut(&cause).filter(|it| !it.groups.contains(&group.id))
+            {
                 alert.text += &format!(". Down with it: {}", group.id);
                 alert.groups.push(group.id.clone());
             }

@@ -28,14 +28,15 @@ fn the_pages_and_the_records_are_true_afterwards_on_drbd() {
         trial("a former owner boots in isolation", MayWait, isolated_boot),
         trial("the daemon is replaced on a busy disk", KeepsRunning, reload_on_a_busy_disk),
         trial("a former owner gets its address late", MayWait, late_address),
-        blackout(),
+        blackout().with_one_cause(),
     ];
     campaign::play("accounts", site, |it| all.iter().try_for_each(|step| it.take(step)));
 }
 
+/// The pages are not limited here: the quorum, the database's recovery and the replica's each get one.
 #[test]
 #[ignore = "long: six minutes; tests/run accounts"]
-fn the_pages_and_the_records_are_true_after_a_blackout_of_mariadb() {
+fn no_page_is_left_and_the_records_are_true_after_a_blackout_of_mariadb() {
     campaign::play("accounts", MariadbSite::new(true), |it| it.take(&blackout()));
 }
 
@@ -49,16 +50,21 @@ fn trial<S: Site>(
 }
 
 fn blackout<S: Site>() -> Step<S> {
-    trial::<S>("both lose power, and the standby returns first", MayWait, |it, owner| {
-        (0..2).for_each(|node| it.cut_power(node));
-        it.power_on(1 - owner);
-        // It may or may not serve by itself.
-        let _ = it.wait_at_most(Duration::from_secs(56), "", |it| it.owner() != owner);
-        let said = it.site.run(1 - owner, "crm status").unwrap().1;
-        it.log(&said);
-        assert!(!said.contains("takes over when"), "{said}");
-        Ok(())
-    })
+    Step::<S>::new(
+        "both lose power, and the standby returns first",
+        Side::Owner,
+        MayWait,
+        |it, owner| {
+            (0..2).for_each(|node| it.cut_power(node));
+            it.power_on(1 - owner);
+            // It may or may not serve by itself.
+            let _ = it.wait_at_most(Duration::from_secs(56), "", |it| it.owner() != owner);
+            let said = it.site.run(1 - owner, "crm status").unwrap().1;
+            it.log(&said);
+            assert!(!said.contains("takes over when"), "{said}");
+            Ok(())
+        },
+    )
 }
 
 fn replace_owner(campaign: &mut Campaign<DrbdSite>, owner: usize) -> Verdict {
