@@ -197,6 +197,10 @@ impl World {
             self.give_replayed(seat, input);
             return;
         }
+        // The packet is lost, so it must not count as delivered.
+        if self.is_from_ended_clone(&input) {
+            return;
+        }
         observe::arrival(self, seat, &input);
         if let Input::Packet { packet, .. } = &input {
             observe::delivery(self, seat, datagram.from, packet);

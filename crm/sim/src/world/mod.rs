@@ -467,9 +467,6 @@ impl World {
 
     /// Gives a daemon an input, and carries out everything it asks for.
     pub fn give(&mut self, seat: Seat, input: Input) {
-        if self.is_from_ended_clone(&input) {
-            return;
-        }
         let machine = &mut self.machines[seat];
         if machine.frozen_until.is_some() {
             machine.keep(Mail::Input(input));

@@ -77,6 +77,15 @@ fn standbys_take_a_new_copy_when_a_promotion_reuses_the_number_of_their_timeline
     assert_eq!(Runner::sound().run(&plan, Keep::Nothing).unwrap().violation, None);
 }
 
+/// The simulator drops the packets of a clone that was switched off, so they have never arrived.
+#[test]
+fn a_dropped_packet_of_a_clone_does_not_count_as_delivered() {
+    for (seed, layout) in [(20_270_105_090, "pair"), (20_270_105_174, "pair-roles")] {
+        let plan = random_plan::draw(seed, catalogue::find(layout).unwrap(), None);
+        assert_eq!(Runner::sound().run(&plan, Keep::Nothing).unwrap().violation, None);
+    }
+}
+
 /// R22 to R24. Each plan demands that the group runs, and must reach its end.
 #[test]
 fn a_node_of_a_pair_serves_after_a_boot_and_while_it_is_alone() {
