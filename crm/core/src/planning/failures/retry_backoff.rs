@@ -21,7 +21,8 @@ use crm_collections::{SortedMap, SortedSet};
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Retry {
     backoff: Backoff,
-    /// Where the group had failed while it ran nowhere, since it last worked for a while.
+    /// Where the group had failed while it ran nowhere, since it last worked for a while. A node on
+    /// which it has run again does not count.
     failed_on: SortedSet<NodeId>,
 }
 
@@ -68,8 +69,13 @@ impl FailureHistory {
                 if retry.backoff.is_due(now) {
                     tried.push((group.clone(), retry.backoff.pause()));
                 }
-            } else if let Some(Retry { backoff, .. }) = self.retries.get_mut(group) {
-                if runs { backoff.works(now) } else { backoff.rests() }
+            } else if let Some(Retry { backoff, failed_on }) = self.retries.get_mut(group) {
+                if runs {
+                    backoff.works(now);
+                    failed_on.retain(|node| next.owner(group) != Some(node));
+                } else {
+                    backoff.rests();
+                }
             }
         }
 

@@ -103,3 +103,24 @@ fn the_pauses_between_tries_begin_anew_after_a_minute_of_running() {
         assert_eq!(pause.as_millis() / 1000, seconds);
     }
 }
+
+#[test]
+fn r36_a_group_may_return_to_a_node_where_its_retry_has_worked() {
+    let mut lab = settled("device a b | g@a,b:needs=s s:of=x:everywhere");
+    lab.refuses.insert("b".into());
+    ask(&mut lab, "a", 1, Command::Standby { node: "a".into() });
+    until(&mut lab, |lab| lab.record().failures.contains_key(&"g".into()));
+    lab.refuses.clear();
+    until(&mut lab, |lab| lab.holders("g") == ["b"]);
+
+    ask(&mut lab, "a", 2, Command::Online { node: "a".into() });
+    lab.run(Span::secs(2));
+    ask(&mut lab, "a", 3, Command::Migrate { group: "g".into(), to: Some("a".into()) });
+    lab.run(Span::secs(2));
+
+    lab.done.clear();
+    ask(&mut lab, "a", 4, Command::Restart { group: "s".into() });
+    lab.run(Span::secs(10));
+    lab.done.retain(|step| step.starts_with("stop"));
+    assert_eq!(lab.done, ["stop x on b", "stop g on a", "stop x on a"]);
+}
