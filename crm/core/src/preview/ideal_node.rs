@@ -89,9 +89,11 @@ impl IdealNode {
         let mut restarting = Vec::new();
         for group in &known.groups {
             let was_stopping = self.phase(&group.id) == Some(GroupPhase::Stopping);
-            let was_down = !self.runs(&group.id);
+            let (was_down, was_starting) = (!self.runs(&group.id), self.is_starting(&group.id));
             let restarts = self.follow_group(group, record, &known, log);
-            let begins = restarts || (was_down && self.runs(&group.id));
+            let begins = restarts
+                || (was_down && self.runs(&group.id))
+                || (was_starting && self.phase(&group.id) == Some(GroupPhase::Running));
             restarting.extend((begins || was_stopping).then_some((&group.id, begins)));
 
             if restarts && known.managed_by(&group.id).is_some() {
@@ -114,6 +116,14 @@ impl IdealNode {
 
     fn phase(&self, group: &GroupId) -> Option<GroupPhase> {
         self.report.groups.get(group).map(|it| it.phase)
+    }
+
+    /// Whether the group is in the middle of a start. Its next resource waits for the groups that
+    /// require it to stop, as the first one does.
+    fn is_starting(&self, group: &GroupId) -> bool {
+        let is_edited = |it: &GroupReport| it.redefining || it.extended_from.is_some();
+        let state = self.report.groups.get(group).filter(|_| !self.gaps.contains_key(group));
+        state.is_some_and(|it| it.phase == GroupPhase::Starting && !is_edited(it))
     }
 
     /// R38: the groups that require a base restart when it starts or restarts. The base reports

@@ -4,6 +4,7 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, settled};
 use crm_core::data::command::Command;
 use crm_core::data::packet::Message;
+use crm_core::data::preview::Impact;
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 
@@ -87,6 +88,26 @@ fn r38_neither_a_restart_of_a_daemon_nor_an_appended_resource_stops_a_dependent(
         apply(lab, "b", 1, &CHAIN.replace("disk@a,b", "disk@a,b:of=r,s"));
     });
     assert_eq!(done, ["start s on a"]);
+}
+
+#[test]
+fn i12_a_preview_names_the_dependent_whose_maintenance_ends_while_its_base_starts() {
+    for node in ["a", "c"] {
+        let mut lab = settled(&format!("device a b c | disk@a:of=x,y app@{node}:requires=disk"));
+        let maintain = |on| Command::Maintain { group: "app".into(), on, lasts: None };
+        lab.slow_start = Some("x");
+        let (stop, start) =
+            (Command::Stop { group: "disk".into() }, Command::Start { group: "disk".into() });
+        for (request, command) in [(1, maintain(true)), (2, stop), (3, start)] {
+            ask(&mut lab, "b", request, command);
+            lab.run(Span::secs(1));
+        }
+
+        assert_eq!(lab.previewed(maintain(false), "app"), Some(Impact::Restarts), "on {node}");
+        ask(&mut lab, "b", 4, maintain(false));
+        lab.run(Span::secs(15));
+        assert!(lab.done.contains(&format!("stop app on {node}")), "{:?}", lab.done);
+    }
 }
 
 #[test]

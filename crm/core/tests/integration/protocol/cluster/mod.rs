@@ -7,8 +7,10 @@ mod network;
 use crate::protocol::short_configs::parse;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::checks::{CheckRun, Health};
+use crm_core::data::command::Command;
 use crm_core::data::operation::{Action, DataFacts, Operation};
 use crm_core::data::packet::{Message, Packet};
+use crm_core::data::preview::{Impact, Scenario};
 use crm_core::data::record::{Record, Stored};
 use crm_core::data::rollback::DiskCounters;
 use crm_core::model::{Cluster, Timing};
@@ -97,6 +99,8 @@ pub(crate) struct Lab {
     pub(crate) stop_takes: Span,
     /// The resource whose stop takes an hour.
     pub(crate) hanging_stop: Option<&'static str>,
+    /// The resource whose start takes ten seconds.
+    pub(crate) slow_start: Option<&'static str>,
     /// The group whose stop fails and leaves it running.
     pub(crate) failing_stop: Option<&'static str>,
     pub(crate) cancelled_calls: usize,
@@ -207,6 +211,7 @@ impl Lab {
             asked_to_start: vec![],
             stop_takes: Span::millis(20),
             hanging_stop: None,
+            slow_start: None,
             failing_stop: None,
             cancelled_calls: 0,
             busy_dogs: SortedMap::new(),
@@ -403,7 +408,9 @@ impl Lab {
                     // R4.
                     assert!(name.as_str() != crm_core::model::WITNESS, "a witness calls {op:?}");
                     let hangs = self.hanging_stop == Some(op.resource.as_str());
+                    let is_slow = self.slow_start == Some(op.resource.as_str());
                     let takes = match op.action {
+                        Action::Start if is_slow => Span::secs(10),
                         Action::Stop if hangs => Span::secs(3600),
                         Action::Stop => self.stop_takes,
                         _ => Span::millis(20),
@@ -599,6 +606,14 @@ impl Lab {
             .map(|n| n.status(self.now))
             .map(|s| s.coordinator.map_or("-".to_owned(), |c| c.to_string()))
             .collect()
+    }
+
+    /// What the coordinator's preview of a command says about a group.
+    pub(crate) fn previewed(&self, command: Command, group: &str) -> Option<Impact> {
+        let coordinator = self.coordinators().pop_first().expect("a coordinator");
+        let node = self.machines[&coordinator.as_str().into()].node.clone().expect("a node");
+        let preview = node.dry_run(Scenario::Command(command));
+        preview.groups.iter().find(|it| it.group.as_str() == group).map(|it| it.effect)
     }
 
     pub(crate) fn holders(&self, group: &str) -> Vec<String> {
