@@ -56,7 +56,7 @@ impl IdealCluster {
         reports: SortedMap<&NodeId, &Report>,
     ) -> IdealCluster {
         let nodes = reports.into_iter().map(|(id, report)| {
-            let report = with_unseen_edits(report, planner);
+            let report = with_unseen_edits(report, record);
             (id.clone(), IdealNode::new(id.clone(), report, record, cluster))
         });
         let mut ideal = IdealCluster {

@@ -1,7 +1,7 @@
 //! Reads from a node's report what runs of a group when a dry run begins.
 
 use crate::data::packet::{GroupReport, Report};
-use crate::planning::Planner;
+use crate::data::record::Record;
 
 /// The resources of a running group that are down. Numbers are positions in the group.
 #[derive(Clone, Copy)]
@@ -21,11 +21,13 @@ pub(super) fn gap(state: &GroupReport) -> Option<Gap> {
     })
 }
 
-/// A node whose report is older than an edit still runs the group's earlier definition.
-pub(super) fn with_unseen_edits(report: &Report, planner: &Planner) -> Report {
-    let mut updated = report.clone();
+/// A node whose report is older than the record may still run a definition that an edit or a
+/// rollout has retired.
+pub(super) fn with_unseen_edits(report: &Report, record: &Record) -> Report {
+    let (mut updated, is_behind) = (report.clone(), report.applied < record.stamp);
     for (id, state) in &mut updated.groups {
-        state.redefining |= !state.phase.is_stopped() && planner.lacks_edit(report, id);
+        state.redefining |=
+            is_behind && !state.phase.is_stopped() && record.retired.contains_key(id);
     }
     updated
 }

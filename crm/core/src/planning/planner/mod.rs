@@ -7,7 +7,7 @@ mod steps;
 pub(crate) use next_record::finish_plan;
 
 use crate::consensus::View;
-use crate::data::packet::{Leading, Report};
+use crate::data::packet::Leading;
 use crate::data::record::Record;
 use crate::planning::copies::Copies;
 use crate::planning::databases::Databases;
@@ -122,11 +122,6 @@ impl Planner {
 
     pub(crate) fn moves(&self) -> &Moves {
         &self.moves
-    }
-
-    /// Whether the node made this report before it had applied the last edit of the group.
-    pub(crate) fn lacks_edit(&self, report: &Report, group: &GroupId) -> bool {
-        self.instructions.lacks_edit(report, group)
     }
 
     /// Whether everything that should run is served by its newest definition.

@@ -3,6 +3,7 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, logged, once, settled, until};
 use crm_core::data::command::{Command, ServiceStep};
+use crm_core::data::preview::Impact;
 use crm_core::data::replication::{Ledger, SyncState};
 use crm_core::model::SERVER;
 use crm_core::types::id::NodeId;
@@ -273,6 +274,21 @@ fn the_ledger_of_a_dropped_service_stays_until_its_servers_have_stopped() {
     apply(&mut lab, "b", 2, "device a b c");
     until(&mut lab, |lab| lab.record().ledgers.is_empty());
     assert!(lab.holders("db").is_empty());
+}
+
+#[test]
+fn i12_a_preview_names_the_restart_of_a_primary_that_a_rollout_has_just_reached() {
+    let config = "device a b c | db@a,c:sync=on vip:follow=db/primary";
+    let mut lab = served(config);
+    let maintain = |on| Command::Maintain { group: "vip".into(), on, lasts: None };
+    ask(&mut lab, "b", 2, maintain(true));
+    lab.run(Span::secs(1));
+
+    apply(&mut lab, "b", 3, &config.replace("sync=on", "sync=on:edited"));
+    until(&mut lab, |lab| lab.record().retired.contains_key(&"db".into()));
+    for group in ["db", "vip"] {
+        assert_eq!(lab.previewed(maintain(false), group), Some(Impact::Restarts), "{group}");
+    }
 }
 
 #[test]
