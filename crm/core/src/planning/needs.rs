@@ -231,7 +231,9 @@ fn is_coming_back(
         return false;
     }
     let phase = scene.report_of(node).and_then(|report| report.needs.get(id.as_str())?.phase);
-    let is_down = phase.is_some_and(|phase| phase.is_stopped() || phase == GroupPhase::Starting);
+    let is_down = phase.is_some_and(|phase| {
+        phase.is_stopped() || matches!(phase, GroupPhase::Starting | GroupPhase::Stopping)
+    });
     match next.intents.rolling.get(id) {
         Some(restart) => {
             restart.nodes.first() == Some(node)

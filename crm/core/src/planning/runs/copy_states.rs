@@ -60,7 +60,8 @@ pub(super) fn copy_states(
         let state = match situation {
             NodeSituation::Online => {
                 let Some(report) = scene.report_of(node) else { continue };
-                let is_held_up = fails_added_service(next, scene.cluster, id, (node, report));
+                let is_held_up = added_services(next, scene.cluster, id, node)
+                    .any(|added| copy_state(next, added, node, report) != CopyHealth::Healthy);
                 match copy_state(next, id, node, report) {
                     CopyHealth::Healthy if is_held_up => CopyHealth::Unhealthy,
                     state => state,
@@ -74,20 +75,19 @@ pub(super) fn copy_states(
     states
 }
 
-/// Whether a service that has waited for this rollout on the node does not work there.
-fn fails_added_service(
-    next: &Record,
+/// The services that have waited for this rollout on the node, and have to work there now.
+pub(super) fn added_services<'a>(
+    next: &'a Record,
     cluster: &Cluster,
     id: &GroupId,
-    (node, report): (&NodeId, &Report),
-) -> bool {
+    node: &NodeId,
+) -> impl Iterator<Item = &'a GroupId> {
     let handovers = next.handovers.values().filter(|handover| handover.from.contains(id));
-    handovers.flat_map(|handover| &handover.to).any(|added| {
+    handovers.flat_map(|handover| &handover.to).filter(|added| {
         cluster.has_service_on(added, node)
             && !next.intents.stops(added)
             && !next.intents.in_maintenance(added)
             && !next.awaits_former_service(added, node)
-            && copy_state(next, added, node, report) != CopyHealth::Healthy
     })
 }
 

@@ -5,7 +5,9 @@
 //! rollout stops at the first node that fails, and a rollback touches only that node.
 
 use super::Runs;
-use super::copy_states::{CopyHealth, copy_state, copy_states, crashes, working_updated_copies};
+use super::copy_states::{
+    CopyHealth, added_services, copy_state, copy_states, crashes, working_updated_copies,
+};
 use super::trial::{SHORT_TRIAL, TRIAL_AFTER_A_CRASH, trial};
 use crate::data::record::{GrantState, Record, RestartStep, RollingRestart};
 use crate::data::status::NeedState;
@@ -189,7 +191,8 @@ impl Runs {
         restarting
     }
 
-    /// Whether the service's rollout waits for more than a node's first report since the edit.
+    /// Whether the service's rollout waits for more than a node's first report since the edit, or
+    /// the first start of a service that the edit adds.
     pub(crate) fn is_rollout_held_up(
         &self,
         scene: Scene<'_>,
@@ -203,8 +206,16 @@ impl Runs {
             Some(RolloutWait::Node(node)) => node,
         };
         let Some(report) = scene.report_of(node) else { return true };
-        let report_is_due_or_has_come = next.earlier_definition(id, node).is_some()
-            && report.applied.epoch == next.stamp.epoch
+        if next.earlier_definition(id, node).is_none() {
+            // The wait is that of the last plan, and may just have ended.
+            let works = |id: &GroupId| copy_state(next, id, node, report) == CopyHealth::Healthy;
+            let starts = |id: &GroupId| {
+                report.needs.get(id.as_str()).is_some_and(|it| it.state == NeedState::Pending)
+            };
+            let mut added = added_services(next, scene.cluster, id, node);
+            return !(works(id) && added.all(|it| works(it) || starts(it)));
+        }
+        let report_is_due_or_has_come = report.applied.epoch == next.stamp.epoch
             && report.refused_restart(id).is_none()
             && (report.applied < instructions.last()
                 || copy_state(next, id, node, report) != CopyHealth::Unknown);

@@ -238,6 +238,19 @@ fn r34_a_removed_service_is_awaited_on_a_silent_node_but_not_on_a_dead_one() {
 }
 
 #[test]
+fn r35_a_group_stays_while_the_rollout_that_repairs_its_need_awaits_a_first_start() {
+    let new = "device a b | g@b:needs=t t:of=v#2:everywhere u:of=w#3:everywhere";
+    for (edit, node) in [(new.to_owned(), "b"), (new.replace("of=w", "of=typo"), "a")] {
+        let mut lab = settled("device a b | g@b s:of=typo#1:everywhere");
+        lab.slow_start = Some("w");
+        apply(&mut lab, "b", 1, &edit);
+        lab.run(Span::secs(30));
+        assert_eq!(lab.holders("g"), [node], "{:#?}", lab.log);
+        assert!(lab.holders("v").contains(&node.to_owned()), "{:#?}", lab.log);
+    }
+}
+
+#[test]
 fn i12_a_preview_names_the_restart_for_an_edit_that_the_owner_has_not_reported_yet() {
     let mut lab = settled("device a b c | g@a:of=x h@b:of=y");
     let coordinator = lab.coordinators().pop_first().expect("a coordinator");
