@@ -26,8 +26,8 @@ impl<S: Site> Campaign<S> {
         Ok(())
     }
 
-    /// Draws from the site's table until this cluster has taken so many steps. Each comes once before
-    /// any comes again, and `deck` has those that are still to come.
+    /// Draws from the site's table until this cluster has taken so many steps. Each comes once
+    /// before any comes again, and `deck` has those that are still to come.
     ///
     /// # Errors
     /// What a judge has found.

@@ -45,8 +45,8 @@ impl Rows {
         due.map(|write| write.row).filter(|row| !copy.contains(row)).collect()
     }
 
-    /// Judges the copy of the node that serves. It was read after `until`. `has_stayed` says that no
-    /// other copy can have served since the last verdict.
+    /// Judges the copy of the node that serves. It was read after `until`. `has_stayed` says that
+    /// no other copy can have served since the last verdict.
     pub(super) fn verify(
         &mut self,
         node: usize,

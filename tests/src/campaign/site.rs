@@ -26,7 +26,8 @@ pub struct Times {
     pub initdead: Duration,
     /// For the stop and the start of the resources, which the documented times leave out.
     pub resources: Duration,
-    /// Between two checks of the machines. The client's pauses count as outages from two of them on.
+    /// Between two checks of the machines. The client's pauses count as outages from two of them
+    /// on.
     pub poll: Duration,
     /// How far the recorded outage of a fault may be from the client's.
     pub record_tolerance: Duration,

@@ -248,8 +248,8 @@ fn all_are_members(status: &str, count: usize) -> bool {
         && status["nodes"].as_array().is_some_and(|n| n.len() == count && n.iter().all(member))
 }
 
-/// The client's command that prints a file of the service. The `wget` of a static busybox would load
-/// libraries that are not there.
+/// The client's command that prints a file of the service. The `wget` of a static busybox would
+/// load libraries that are not there.
 pub(crate) fn fetch(file: &str) -> String {
     format!(
         "printf 'GET /{file} HTTP/1.0\\r\\n\\r\\n' | nc -w 5 {SERVICE} 80 | tr -d '\\r' | sed '1,/^$/d'"

@@ -33,7 +33,8 @@ fn the_pages_and_the_records_are_true_afterwards_on_drbd() {
     campaign::play("accounts", site, |it| all.iter().try_for_each(|step| it.take(step)));
 }
 
-/// The pages are not limited here: the quorum, the database's recovery and the replica's each get one.
+/// The pages are not limited here: the quorum, the database's recovery and the replica's each get
+/// one.
 #[test]
 #[ignore = "long: six minutes; tests/run accounts"]
 fn no_page_is_left_and_the_records_are_true_after_a_blackout_of_mariadb() {

@@ -1,4 +1,5 @@
-//! Two databases that back each other up, each on a volume of its own (docs/layouts/databases.yaml).
+//! Two databases that back each other up, each on a volume of its own
+//! (docs/layouts/databases.yaml).
 //! `db1` goes home to alpha by itself, and `db2` moves only when it must or is told to.
 
 use crm_collections::SortedSet;

@@ -202,8 +202,8 @@ fn crash(side: Side) -> Step<MariadbSite> {
     })
 }
 
-/// The power fails while commits wait, or just after they have stopped waiting. The replica must not
-/// take over if the primary was allowed to go on without it.
+/// The power fails while commits wait, or just after they have stopped waiting. The replica must
+/// not take over if the primary was allowed to go on without it.
 fn power_cut_while_commits_wait() -> Step<MariadbSite> {
     let step = Step::<MariadbSite>::new(
         "dropped replication and a power cut",

@@ -1,4 +1,5 @@
-//! The sites of the campaign in virtual machines. A power cut here loses what a guest has not flushed.
+//! The sites of the campaign in virtual machines. A power cut here loses what a guest has not
+//! flushed.
 
 mod accounts;
 mod alertmanager;

@@ -34,7 +34,8 @@ pub(super) fn table(is_synchronous: bool) -> Vec<Step> {
     ]);
     for how in [Damage::Wipe, Damage::Restore] {
         all.push(damage(Standby, how));
-        // A restart discards the replica's relay log, so with `sync: on` the operator has to choose.
+        // A restart discards the replica's relay log, so with `sync: on` the operator has to
+        // choose.
         all.extend((!is_synchronous).then(|| damage(Owner, how)));
     }
     all.extend(is_synchronous.then(pulled_plug));
@@ -163,7 +164,8 @@ pub(super) fn damage(side: Side, how: Damage) -> Step {
         }
         it.power_on(1 - node);
 
-        // If the data may have been restored on purpose, the cluster waits for an operator's choice.
+        // If the data may have been restored on purpose, the cluster waits for an operator's
+        // choice.
         it.wait("the replica's data count", |it| {
             let Some(ledger) = service(it).ledger else { return false };
             let waits = ledger.rollback().is_some() && ledger.vacancy().is_some();

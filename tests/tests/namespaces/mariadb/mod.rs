@@ -220,8 +220,8 @@ impl Pair {
     }
 }
 
-/// A cluster whose service `db` waits for `crm service init`. Its servers have the packaged options,
-/// those of the manual, and each node's own paths.
+/// A cluster whose service `db` waits for `crm service init`. Its servers have the packaged
+/// options, those of the manual, and each node's own paths.
 pub(crate) fn installed_as_packaged(options: Options, agent: Agent) -> Laboratory {
     let script = format!(
         "cd {AT}; install -d -o mysql elsewhere; id=$(grep server_id my.cnf); printf '%s\\n' \

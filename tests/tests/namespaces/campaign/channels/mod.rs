@@ -1,5 +1,5 @@
-//! Compares the channels: whenever a client is unserved for 5 s, the status, `/health`, the metrics,
-//! the page, the last alert and the recorded outage must agree with it.
+//! Compares the channels: whenever a client is unserved for 5 s, the status, `/health`, the
+//! metrics, the page, the last alert and the recorded outage must agree with it.
 
 mod faults;
 mod judge;
