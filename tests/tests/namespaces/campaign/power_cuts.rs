@@ -4,7 +4,7 @@ use super::replica_steps::Step;
 use super::replicas::Replicas;
 use super::servers::{Kind, REDIS_AT};
 use crate::mariadb::shell;
-use crate::support::{TWO, pids};
+use crate::support::TWO;
 use crm_core::model::SyncMode;
 use crm_tests::campaign::Outcome::MayWait;
 use crm_tests::campaign::Side::Owner;
@@ -58,7 +58,8 @@ fn r14_a_shutdown_of_both_machines_loses_no_row() {
         for (node, name) in NAMES.iter().enumerate() {
             it.wait("the daemon ends", |it| it.has_halted(node))?;
             let Replicas { lab, kind, .. } = &it.site.database;
-            assert!(pids(lab, name, kind.program()).is_empty(), "{}", lab.logs());
+            // Nothing reaps the server that the founding daemon has started.
+            shell(lab, name, &format!("! pgrep -x -r D,R,S,T {}", kind.program()));
         }
         (0..2).try_for_each(|node| it.shut_down(node))
     });

@@ -36,7 +36,13 @@ fn released() -> PathBuf {
 fn released_site(kind: Kind, sync: SyncMode, settings: &str) -> DatabaseSite<Replicas> {
     let options = Options { program: Some(released()), ..Options::new(TWO, 1) };
     let replicas = Replicas::installed(kind, sync, options, settings);
-    replicas.lab.node("alpha").crm(&["service", "init", "db"]);
+    replicas.lab.node("alpha").crm(&["service", "init", "db", "--no-wait"]);
+    replicas.lab.wait_running("writers", "alpha");
+    if kind == Kind::Mariadb {
+        let grant = "GRANT BINLOG MONITOR, RELOAD, SELECT, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES \
+            ON *.* TO repl";
+        kind.ask(&replicas.lab, "alpha", grant).expect("what a copy of 0.6.0 needs");
+    }
     DatabaseSite::plain(replicas)
 }
 
