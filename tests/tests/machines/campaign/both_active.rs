@@ -71,13 +71,15 @@ impl Site for BothActive {
             it.rest()?;
             (it.owner() != former).ok_or(Failure::ServingNodeStopped(1 - former))
         });
-        vec![
+        let all = [
             steps::power_cut(Owner).then(long_resync, MayWait),
             steps::power_cut(Owner),
             steps::power_cut(Standby),
             steps::migrate(),
             super::cut_all_links(|site: &Self| &site.light.lab),
-        ]
+        ];
+        // On emulated processors, the resync of both volumes delays commits for seconds.
+        all.map(Step::untimed).into()
     }
 
     fn times(&self) -> Times {
