@@ -7,7 +7,7 @@ use super::replica_steps::{
 use super::replicas::Replicas;
 use super::servers::{Break, Kind};
 use super::site::DatabaseSite;
-use crate::support::{TWO, pids, wait_whole};
+use crate::support::{TWO, wait_whole};
 use crm_core::model::SyncMode;
 use crm_tests::campaign::Side::Owner;
 use crm_tests::campaign::{self, NAMES, Verdict, steps};
@@ -16,7 +16,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 fn change_program(campaign: &mut Campaign, node: usize, program: &Path) -> Verdict {
-    let servers = |it: &Replicas| NAMES.map(|name| pids(&it.lab, name, it.kind.program()));
+    // The oldest one that lives, because the agent also runs that program to read the options.
+    let servers = |it: &Replicas| {
+        let oldest = ["-o", "-r", "D,R,S", "-x", it.kind.program()];
+        NAMES.map(|name| it.lab.node(name).run("pgrep", &oldest).stdout)
+    };
     let (before, lab) = (servers(&campaign.site.database), &campaign.site.database.lab);
     lab.node(NAMES[node]).install(program);
     lab.node(NAMES[node]).crm(&["keep"]);
