@@ -8,14 +8,17 @@ use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
 
 impl Watch {
-    /// A follower pages by itself if it is still down when its database is served again.
+    /// A follower pages by itself if it is still down some time after its database.
     pub(super) fn cover_followers(&self, present: &mut Present, status: &Status) {
         for group in &status.groups {
             let service = GroupId::new(database(&group.id, group.follows.as_ref()));
             let (own, cause) = (conditions::down(&group.id), conditions::down(&service));
             let has_own_page = self.marks.open(&own).is_some_and(|open| !open.alert.is_covered);
             let would_page = |name| present.get(name).is_some_and(|it: &Alert| !it.is_covered);
-            if own == cause || has_own_page || !would_page(&own) || !would_page(&cause) {
+            // The address starts a moment after its database.
+            let is_following = self.marks.open(&own).is_some() && self.has_just_recovered(&service);
+            let has_cause = would_page(&cause) || is_following;
+            if own == cause || has_own_page || !would_page(&own) || !has_cause {
                 continue;
             }
 

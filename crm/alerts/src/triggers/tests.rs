@@ -472,6 +472,8 @@ fn an_address_pages_only_if_it_stays_down_longer_than_its_database() {
     assert_eq!(cluster.sent[0].1.groups, ["db".into(), "writers".into()]);
 
     cluster.runs(0, "beta");
-    cluster.pass(5);
+    cluster.pass(1);
+    assert_eq!(cluster.received("down, risk"), ["down down/db"]);
+    cluster.pass(4);
     assert!(cluster.received("down, risk").contains(&"down down/writers".to_owned()));
 }
