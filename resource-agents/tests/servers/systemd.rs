@@ -408,7 +408,8 @@ mod inside {
         tool("systemctl stop good");
         let waiting = good.run("status").code(1);
         assert!(waiting.has_line("attribute busy certbot is at work"));
-        assert!(waiting.has_line("attribute frozen good was stopped while certbot is at work"));
+        let frozen = "attribute frozen good.service was stopped while certbot is at work";
+        assert!(waiting.has_line(frozen), "{waiting:#?}");
         drop(file);
         tool("umount /var/lib");
         good.run("status").code(7);
