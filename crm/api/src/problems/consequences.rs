@@ -31,7 +31,9 @@ impl ClusterProblem {
 
         let has_server = |service: &str| {
             let found = status.services.iter().find(|it| it.id.as_str() == service);
-            found.and_then(|it| it.managed.as_ref()).is_some_and(|it| it.nodes.contains(node))
+            found
+                .and_then(|it| it.managed.as_ref())
+                .is_some_and(|managed| managed.nodes.contains(node))
         };
 
         match &self.kind {

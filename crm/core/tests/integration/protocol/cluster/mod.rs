@@ -613,7 +613,7 @@ impl Lab {
         let coordinator = self.coordinators().pop_first().expect("a coordinator");
         let node = self.machines[&coordinator.as_str().into()].node.clone().expect("a node");
         let preview = node.dry_run(Scenario::Command(command));
-        preview.groups.iter().find(|it| it.group.as_str() == group).map(|it| it.effect)
+        preview.groups.iter().find(|it| it.group.as_str() == group).map(|change| change.effect)
     }
 
     pub(crate) fn holders(&self, group: &str) -> Vec<String> {
